@@ -36,13 +36,16 @@ public sealed record VolumeInfo
     public bool IsBeingRestored { get; init; }
 
     /// <summary>A key that identifies what is opened: the live volume or one of its snapshots.</summary>
-    internal string Key => Snapshot.Length == 0 ? Id : $"{Id}@{Snapshot}";
+    internal string Key => Snapshot.Length == 0 ? Id : $"{Id}@{SnapshotId}";
 
     /// <summary>The offset beyond which the volume has no objects. It exceeds the size only while the volume is being shrunk.</summary>
     internal long DataEnd { get; init; }
 
     /// <summary>The name of the snapshot that this describes, or its ID if it has no name. Empty for the live volume.</summary>
     public string Snapshot { get; init; } = "";
+
+    /// <summary>The ID of the snapshot that this describes, or 0 for the live volume.</summary>
+    internal long SnapshotId { get; init; }
 
     /// <summary>Whether the volume was cloned from a snapshot and still depends on it.</summary>
     public bool IsClone { get; init; }

@@ -271,6 +271,7 @@ public sealed partial class VolumeSnapshots
             Volume = result.Volume with
             {
                 Size = (long)sizes.Size, DataEnd = (long)Math.Max(sizes.Size, sizes.PreviousSize), Snapshot = result.Label,
+                SnapshotId = snapshot.Id,
             },
         };
     }

@@ -52,4 +52,10 @@ internal static partial class NbdLog
 
     [LoggerMessage(5016, LogLevel.Warning, "waiting for the cluster: {Reason}")]
     public static partial void WaitingForCluster(this ILogger logger, string reason);
+
+    [LoggerMessage(5017, LogLevel.Warning, "{Client} has reached its share of connections; a new one waits until another is closed")]
+    public static partial void ConnectionDelayed(this ILogger logger, string client);
+
+    [LoggerMessage(5018, LogLevel.Warning, "{Warning}")]
+    public static partial void RunningAsAdministrator(this ILogger logger, string warning);
 }

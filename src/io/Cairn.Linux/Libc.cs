@@ -9,6 +9,12 @@ public static unsafe partial class Libc
     [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int open(string path, int flags, int mode);
 
+    [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int openat(SafeHandle directory, string path, int flags, int mode);
+
+    [LibraryImport("libc")]
+    public static partial uint geteuid();
+
     [LibraryImport("libc")]
     public static partial int close(int descriptor);
 

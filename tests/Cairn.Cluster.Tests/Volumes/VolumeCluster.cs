@@ -62,7 +62,8 @@ public class VolumeCluster : IAsyncLifetime
     public ValueTask KillServerAsync() => _server!.DisposeAsync();
 
     public async Task StartServerAsync() =>
-        _server = await NbdServerProcess.StartAsync(Cluster.ConfPath, Socket, "--listen", $"{Cluster.Address}:{Port}");
+        _server = await NbdServerProcess.StartAsync(
+            Cluster.ConfPath, Socket, "--listen", $"{Cluster.Address}:{Port}", "--allow-all-local-users");
 
     /// <summary>Runs an executable, and fails the test if it fails.</summary>
     public static async Task<string> RunAsync(string program, params string[] arguments) =>

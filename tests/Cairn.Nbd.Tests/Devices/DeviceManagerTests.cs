@@ -212,6 +212,39 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         await reopened.DisposeAsync();
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_snapshot_is_attached_read_only_without_the_lock_and_detached_by_name_or_ID(bool byName)
+    {
+        VolumeSnapshot created = await _world.Pool.Snapshots.CreateAsync("v", "monday").WaitAsync(Limit);
+        await using Volume snapshot = await _world.Pool.Snapshots.OpenAsync("v", "monday").WaitAsync(Limit);
+        DeviceManager devices = Start(new FakeDeviceVolumeProvider(_world.Pool, snapshot) { LockConflict = "is locked by client.b on b" });
+        DeviceStatus status = await devices.AttachAsync($"{Name}@monday", false, false, CancellationToken.None).WaitAsync(Limit);
+        Assert.Equal(CreateBackend() with { Volume = $"{Name}@monday", IsReadOnly = true, Snapshot = created.Id }, status.Backend);
+        Assert.NotEqual(CreateBackend().Key, status.Backend.Key);
+        Assert.Equal($"/dev/nbd{FakeDriver.Device}", new FileInfo(Path.Combine(_directory, $"{Name}@monday")).LinkTarget);
+        Assert.Equal([status], devices.List());
+        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Read, 0, 4096).WaitAsync(Limit)).Error);
+
+        ErrorAssert.Is(ErrorCode.VolumeNotAttached, await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, false)));
+        await devices.DetachAsync(byName ? $"{Name}@monday" : $"{Name}@{created.Id}", force: false).WaitAsync(Limit);
+        Assert.Empty(devices.List());
+    }
+
+    [Theory]
+    [InlineData("vms/db-1.x", true)]
+    [InlineData(".vms/db@2026-12-26T14:00+01", true)]
+    [InlineData("../sda", false)]
+    [InlineData("./db", false)]
+    [InlineData("vms/..", false)]
+    [InlineData("vms/a/b", false)]
+    [InlineData("/db", false)]
+    [InlineData("vms/db 2 00ff ro", false)]
+    [InlineData("vms/db\n", false)]
+    public void Only_a_plain_pool_and_volume_name_is_safe(string name, bool isSafe) =>
+        Assert.Equal(isSafe, (CreateBackend() with { Volume = name }).HasSafeName);
+
     private static Task<DeviceStatus> AttachAsync(DeviceManager devices, bool isReadOnly = false, bool take = false) =>
         devices.AttachAsync(Name, isReadOnly, take, CancellationToken.None).WaitAsync(Limit);
 

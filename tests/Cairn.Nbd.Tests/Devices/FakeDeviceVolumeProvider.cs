@@ -31,7 +31,7 @@ internal sealed class FakeDeviceVolumeProvider(VolumePool pool, Volume volume) :
 
     public Task<Export> OpenAsync(DeviceBackendId backend, CancellationToken cancellationToken)
     {
-        Assert.Equal((pool.Id, volume.Info.Id), (backend.Pool, backend.Id));
+        Assert.Equal((pool.Id, volume.Info.Id, volume.Info.SnapshotId), backend.Key);
         if (IsRemoved)
         {
             throw new VolumeNotFoundException("there is no such volume");

@@ -1,3 +1,4 @@
+using Cairn.Linux;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 using Cairn.Nbd.Devices;
@@ -26,6 +27,69 @@ public sealed class HostFileTests : IDisposable
         ulong[] known = [1, ulong.MaxValue, 3];
         Assert.All(known, id => Assert.True(own.Contains(id)));
         Assert.False(own.Contains(2));
+    }
+
+    [Fact]
+    public void The_IDs_of_an_earlier_release_are_carried_over_once_without_writing_to_its_directory()
+    {
+        string path = Path.Combine(_directory, "cairn-nbd", "processes");
+        string legacy = WriteFile("cairn/nbd/processes", "1\nsome text\n2");
+        string victim = WriteFile("victim", "precious");
+        File.CreateSymbolicLink(legacy + ".new", victim);
+        LocalClientIdSet.Register(path, 3, legacy);
+        File.WriteAllText(legacy, "9");
+        LocalClientIdSet.Register(path, 4, legacy);
+        Assert.Equal(("1\n2\n3\n4", "precious"), (File.ReadAllText(path), File.ReadAllText(victim)));
+    }
+
+    [Theory]
+    [InlineData("file link")]
+    [InlineData("directory link")]
+    [InlineData("directory")]
+    public void A_forged_file_of_an_earlier_release_is_ignored(string kind)
+    {
+        string target = WriteFile("elsewhere/processes", "1");
+        string legacy = Path.Combine(_directory, "nbd", "processes");
+        if (kind == "directory link")
+        {
+            Directory.CreateSymbolicLink(Path.GetDirectoryName(legacy)!, Path.GetDirectoryName(target)!);
+        }
+        else if (kind == "file link")
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(legacy)!);
+            File.CreateSymbolicLink(legacy, target);
+        }
+        else
+        {
+            Directory.CreateDirectory(legacy);
+        }
+
+        Assert.False(LocalClientIdSet.Register(Path.Combine(_directory, "processes"), 2, legacy).Contains(1));
+    }
+
+    [Fact]
+    public void A_file_of_an_earlier_release_is_trusted_only_if_it_belongs_to_this_user()
+    {
+        string legacy = WriteFile("nbd/processes", "1");
+        bool isForeign = Libc.chown(legacy, Libc.geteuid() + 1, 0) == 0; // Only root can do this.
+        Assert.Equal(!isForeign, LocalClientIdSet.Register(Path.Combine(_directory, "processes"), 2, legacy).Contains(1));
+    }
+
+    [Fact]
+    public void The_temporary_file_is_not_written_through_a_link()
+    {
+        string victim = WriteFile("victim", "precious");
+        File.CreateSymbolicLink(Path.Combine(_directory, "processes.new"), victim);
+        LocalClientIdSet.Register(Path.Combine(_directory, "processes"), 1);
+        Assert.Equal("precious", File.ReadAllText(victim));
+    }
+
+    private string WriteFile(string name, string text)
+    {
+        string path = Path.Combine(_directory, name);
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+        File.WriteAllText(path, text);
+        return path;
     }
 
     /// <summary>A process on this host that serves a virtual machine may still be alive, as may any other host.</summary>
@@ -73,5 +137,23 @@ public sealed class HostFileTests : IDisposable
         Assert.NotNull(new FileInfo(links.GetLinkPath(Backend)).LinkTarget);
         links.Remove(5, Backend);
         Assert.Null(new FileInfo(links.GetLinkPath(Backend)).LinkTarget);
+    }
+
+    /// <summary>An earlier release may have attached a device under such a name.</summary>
+    [Theory]
+    [InlineData("../victim")]
+    [InlineData("vms/../../victim")]
+    [InlineData("{0}/victim")]
+    public async Task A_symlink_never_leaves_its_directory(string name)
+    {
+        using FakeDriver driver = new();
+        DeviceContext host = new(
+            driver, new RequestBudget(1), new LocalWriterRegistry(), TimeProvider.System, NullLogger.Instance, CancellationToken.None);
+        string victim = WriteFile("victim", "precious");
+        string directory = Path.Combine(_directory, "cairn");
+        DeviceSymlinkManager links = new(host, directory, Path.Combine(_directory, "no-udev"));
+        await links.AddAsync(5, Backend with { Volume = name.Replace("{0}", _directory, StringComparison.Ordinal), Id = "../../victim" });
+        Assert.Null(new FileInfo(victim).LinkTarget);
+        Assert.Equal("/dev/nbd5", new FileInfo(Assert.Single(Directory.GetFileSystemEntries(directory))).LinkTarget);
     }
 }

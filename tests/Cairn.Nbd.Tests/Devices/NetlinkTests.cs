@@ -67,7 +67,11 @@ public sealed class NetlinkTests
         Assert.Equal("cairn vms/db-1 12 0123456789abcdef rw", backend.ToString());
         Assert.Equal(backend, DeviceBackendId.Parse(backend.ToString()));
         Assert.Equal(backend with { IsReadOnly = true }, DeviceBackendId.Parse((backend with { IsReadOnly = true }).ToString()));
-        string[] others = ["", "/dev/sda", "cairn", "cairn vms/db x 00 rw", "cairn vms/db 1 00 x"];
+        DeviceBackendId snapshot = backend with { Volume = "vms/db-1@monday", IsReadOnly = true, Snapshot = 7 };
+        Assert.Equal("cairn vms/db-1@monday 12 0123456789abcdef ro 7", snapshot.ToString());
+        Assert.Equal(snapshot, DeviceBackendId.Parse(snapshot.ToString()));
+        string[] others =
+            ["", "/dev/sda", "cairn", "cairn vms/db x 00 rw", "cairn vms/db 1 00 x", "cairn vms/db 1 00 rw 7", "cairn vms/db 1 00 ro x"];
         Assert.All(others, static other => Assert.Null(DeviceBackendId.Parse(other)));
     }
 }

@@ -41,7 +41,8 @@ internal static class NbdDaemonClient
             {
                 throw new CliException(
                     ErrorCode.Unavailable,
-                    $"cairn-nbd is not running on this host; start it with 'systemctl start {Unit}' or 'cairn-nbd --attach'");
+                    $"cairn-nbd is not running on this host; start it with 'systemctl start {Unit}' or 'cairn-nbd --attach'. "
+                    + $"If it fails to start, 'journalctl -u {Unit}' shows the reason and what to do");
             }
         }
 

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Cairn.Cli.Shell;
+using Cairn.Cli.Volumes.Snapshots;
 using Cairn.Hosting.Wire;
 
 namespace Cairn.Cli.Volumes;
@@ -10,13 +11,14 @@ internal static class VolumeAttachCommands
     private const string FstabLine =
         "/dev/cairn/vms/db /srv/db ext4 _netdev,nofail,x-systemd.device-timeout=0,x-systemd.requires=cairn-attach@vms-db.service 0 2";
 
+    private const string PathDescription = "Volume, as POOL/NAME, or snapshot, as POOL/NAME@SNAPSHOT. A snapshot is always read-only.";
     private const string Shared = ":shared";
 
     private static readonly TimeSpan NoticeDelay = TimeSpan.FromSeconds(5);
 
     public static Command CreateAttachCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
+        Argument<SnapshotPath> path = SnapshotPath.CreateArgument("volume", PathDescription);
         Option<bool> readOnly = new("--read-only") { Description = "Attach the volume read-only." };
         Option<bool> breakLock = new("--break-lock")
         {
@@ -56,7 +58,7 @@ internal static class VolumeAttachCommands
 
     public static Command CreateDetachCommand()
     {
-        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
+        Argument<SnapshotPath> path = SnapshotPath.CreateArgument("volume", PathDescription);
         Option<bool> force = new("--force")
         {
             Description =

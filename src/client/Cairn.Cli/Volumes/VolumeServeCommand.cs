@@ -16,11 +16,21 @@ internal static class VolumeServeCommand
             Description = "Volumes to export, as POOL/NAME or POOL/NAME:shared. Default: all volumes in all pools.",
             Arity = ArgumentArity.ZeroOrMore,
         };
-        Option<string[]> sockets = new("--socket") { Description = "Listen on a Unix socket.", HelpName = "PATH" };
+        Option<string[]> sockets = new("--socket")
+        {
+            Description = "Listen on a Unix socket. Can be repeated. Default: /run/cairn.sock for root, "
+                + "and $XDG_RUNTIME_DIR/cairn.sock or ~/.cairn.sock for other users.",
+            HelpName = "PATH",
+        };
         Option<string[]> addresses = new("--listen")
         {
-            Description = "Listen on a TCP address. Default: 127.0.0.1:10809. Addresses other than loopback require TLS.",
+            Description = "Listen on a TCP address, such as 10.0.0.1:10809. Clients must use TLS.",
             HelpName = "ADDRESS:PORT",
+        };
+        Option<bool> tls = new("--tls") { Description = "Require TLS for local clients as well." };
+        Option<bool> allowAllLocalUsers = new("--allow-all-local-users")
+        {
+            Description = "Accept plain TCP on loopback addresses. Every local user can then read and write all exported volumes.",
         };
         Option<bool> readOnly = new("--read-only") { Description = "Export the volumes read-only." };
         Option<bool> shared = new("--shared")
@@ -31,7 +41,7 @@ internal static class VolumeServeCommand
         };
         return new Command("serve", "Run an NBD server that exports volumes, for example to QEMU.")
         {
-            volumes, sockets, addresses, readOnly, shared,
+            volumes, sockets, addresses, tls, allowAllLocalUsers, readOnly, shared,
         }.WithAction((cli, cancellationToken) =>
         {
             string conf = Path.GetFullPath(ClusterDiscovery.FindConfigFile(cli.ConfPath));
@@ -40,8 +50,7 @@ internal static class VolumeServeCommand
                 "cairn-nbd", "--conf", conf, "--id", cli.Config.Entity.Id,
                 .. (cli.Get(sockets) ?? []).SelectMany(static s => new[] { "--socket", s }),
                 .. (cli.Get(addresses) ?? []).SelectMany(static a => new[] { "--listen", a }),
-                .. cli.Get(readOnly) ? ["--read-only"] : Array.Empty<string>(),
-                .. cli.Get(shared) ? ["--shared"] : Array.Empty<string>(),
+                .. new[] { tls, allowAllLocalUsers, readOnly, shared }.Where(flag => cli.Get(flag)).Select(static flag => flag.Name),
                 .. cli.Get(volumes),
             ];
             cancellationToken.ThrowIfCancellationRequested();

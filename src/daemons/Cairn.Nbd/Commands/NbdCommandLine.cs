@@ -2,15 +2,21 @@ using System.CommandLine;
 using Cairn.Client;
 using Cairn.Configuration;
 using Cairn.Hosting.Options;
+using Cairn.Linux;
 using Cairn.Messaging.ControlPlane;
+using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
 using Cairn.Security;
+using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Nbd.Commands;
 
 /// <summary>The command line of <c>cairn-nbd</c>.</summary>
 internal static class NbdCommandLine
 {
+    /// <summary>EX_CONFIG. The unit is not restarted, which would repeat the instructions in its log ten times per second.</summary>
+    private const int NoRestartExitCode = 78;
+
     /// <summary>The server normally stops sooner. If it does not, the caller should not have to wait forever.</summary>
     public static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(18);
 
@@ -28,19 +34,20 @@ internal static class NbdCommandLine
 
     private static readonly Option<string> Id = new("--id")
     {
-        Description = "Authenticate with the certificate of client.ID.",
+        Description = $"Authenticate with the certificate of client.ID. '{HostIdentity.Placeholder}' selects client.HOSTNAME.",
         DefaultValueFactory = static _ => "admin",
     };
 
     private static readonly Option<string[]> Sockets = new("--socket")
     {
-        Description = "Listen on a Unix socket. Can be repeated.",
+        Description = "Listen on a Unix socket. Can be repeated. Default: /run/cairn.sock for root, "
+            + "and $XDG_RUNTIME_DIR/cairn.sock or ~/.cairn.sock for other users.",
         HelpName = "PATH",
     };
 
     private static readonly Option<string[]> Addresses = new("--listen")
     {
-        Description = "Listen on a TCP address, such as 127.0.0.1:10809. Addresses other than loopback require TLS. Can be repeated.",
+        Description = "Listen on a TCP address, such as 10.0.0.1:10809. Clients must use TLS. Can be repeated.",
         HelpName = "ADDRESS:PORT",
     };
 
@@ -57,6 +64,11 @@ internal static class NbdCommandLine
     };
 
     private static readonly Option<bool> Tls = new("--tls") { Description = "Require TLS for local clients as well." };
+    private static readonly Option<bool> AllowAllLocalUsers = new("--allow-all-local-users")
+    {
+        Description = "Accept plain TCP on loopback addresses. Every local user can then read and write all exported volumes.",
+    };
+
     private static readonly Option<string[]> Set = new("--set")
     {
         Description = "Override a configuration option (NAME=VALUE).",
@@ -66,23 +78,24 @@ internal static class NbdCommandLine
     {
         RootCommand root = new("Export Cairn volumes as block devices over the NBD protocol.")
         {
-            Volumes, Conf, Id, Sockets, Addresses, Attach, ReadOnly, Shared, Tls, Set,
+            Volumes, Conf, Id, Sockets, Addresses, Attach, ReadOnly, Shared, Tls, AllowAllLocalUsers, Set,
         };
         root.SetAction(static async (parsed, stopping) =>
         {
             try
             {
+                HostIdentity? host = parsed.GetValue(Id) == HostIdentity.Placeholder ? SelectHostIdentity(parsed) : null;
                 NbdOptions options = new()
                 {
-                    Config = KnownOptions.LoadConfig(
-                        parsed.GetValue(Conf), $"client.{parsed.GetValue(Id)}", NbdOptions.ParseOverrides(parsed.GetValue(Set) ?? [])),
+                    Config = LoadConfig(parsed, host?.Id ?? parsed.GetValue(Id)),
+                    IdentityWarning = host?.Warning,
                     Volumes = [.. (parsed.GetValue(Volumes) ?? []).Select(ParseVolume)],
                     Sockets = parsed.GetValue(Sockets) ?? [],
                     Addresses = [.. (parsed.GetValue(Addresses) ?? []).Select(HostPort.Parse)],
                     AllowsAttach = parsed.GetValue(Attach),
                     IsReadOnly = parsed.GetValue(ReadOnly),
                     IsShared = parsed.GetValue(Shared),
-                    RequiresTlsLocally = parsed.GetValue(Tls),
+                    Tls = new TlsPolicy(parsed.GetValue(Tls), parsed.GetValue(AllowAllLocalUsers)),
                 };
                 await ServeCommand.RunAsync(options, stopping);
                 return 0;
@@ -95,11 +108,23 @@ internal static class NbdCommandLine
                 or IOException or FormatException or UnauthorizedAccessException)
             {
                 await Console.Error.WriteLineAsync(CairnException.GetErrorCode(e).Format($"cairn-nbd: {e.Message}"));
-                return 1;
+                return e is ConfigException { Code: ErrorCode.CertificateInvalid } ? NoRestartExitCode : 1;
             }
         });
         root.HelpName = "cairn-nbd";
         return root;
+    }
+
+    private static CairnConfig LoadConfig(ParseResult parsed, string? id) =>
+        KnownOptions.LoadConfig(parsed.GetValue(Conf), $"client.{id}", NbdOptions.ParseOverrides(parsed.GetValue(Set) ?? []));
+
+    private static HostIdentity SelectHostIdentity(ParseResult parsed)
+    {
+        using SafeFileHandle? legacyState = UntrustedFile.TryOpenOwn(AttachServer.LegacyProcessesPath);
+        return HostIdentity.Select(
+            Environment.MachineName,
+            id => File.Exists(Path.Combine(LoadConfig(parsed, id).TlsDirectory, $"client.{id}.key")),
+            wasUpgraded: legacyState is not null);
     }
 
     private static ExportName ParseVolume(string text) =>

@@ -32,7 +32,10 @@ internal sealed record NbdOptions
     /// <summary>Whether volumes may be attached as block devices of this host.</summary>
     public bool AllowsAttach { get; init; }
 
-    public bool RequiresTlsLocally { get; init; }
+    public TlsPolicy Tls { get; init; }
+
+    /// <summary>See <see cref="HostIdentity.Warning"/>.</summary>
+    public string? IdentityWarning { get; init; }
 
     /// <exception cref="ConfigException">An override is not of the form NAME=VALUE.</exception>
     public static IEnumerable<KeyValuePair<string, string>> ParseOverrides(IEnumerable<string> pairs) =>

@@ -17,8 +17,6 @@ internal static class ServeCommand
     /// <summary>The memory budget for requests and their replies, across all volumes.</summary>
     private const long BufferBytes = 256 << 20;
 
-    private static readonly HostPort DefaultAddress = new("127.0.0.1", 10809);
-
     public static async Task RunAsync(NbdOptions options, CancellationToken stopping)
     {
         string? reclaimWarning = options.AllowsAttach ? ReclaimDeadlockGuard.Enable() : null;
@@ -30,18 +28,17 @@ internal static class ServeCommand
             logger.ReclaimProtectionUnavailable(reclaimWarning);
         }
 
-        // Listen before contacting the cluster, so that clients can connect immediately and wait.
-        List<Socket> listening = [.. ListenerSocketFactory.GetSystemdSockets()];
-        listening.AddRange(options.Sockets.Select(ListenerSocketFactory.ListenUnix));
-        bool hasExplicitEndpoint = options.AllowsAttach || options.Addresses.Count + listening.Count > 0;
-        foreach (HostPort address in hasExplicitEndpoint ? options.Addresses : [DefaultAddress])
+        if (options.IdentityWarning is not null)
         {
-            listening.Add(await ListenerSocketFactory.ListenTcpAsync(address, stopping));
+            logger.RunningAsAdministrator(options.IdentityWarning);
         }
 
+        // Listen before contacting the cluster, so that clients can connect immediately and wait.
+        (List<Socket> listening, IReadOnlyList<string> paths) = await ListenAsync(options, stopping);
         string endpointId = ListenerSocketFactory.GetEndpointId(listening);
         try
         {
+            listening.ForEach(socket => options.Tls.ValidateListener(socket.LocalEndPoint!));
             // Report a missing key before anything waits for the cluster.
             EntityIdentity.Load(options.Config.TlsDirectory, options.Config.Entity).Dispose();
             SystemdNotifier systemd = new();
@@ -64,22 +61,40 @@ internal static class ServeCommand
                 client, options.Volumes, options.IsReadOnly, options.IsShared, endpointId, writers, logger);
             if (attachServer is not null)
             {
-                connected.SetResult(
-                    new DeviceVolumeProvider(exportManager, LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id)));
+                LocalClientIdSet ids = LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id, AttachServer.LegacyProcessesPath);
+                connected.SetResult(new DeviceVolumeProvider(exportManager, ids));
             }
 
-            NbdServer server = new(exportManager, budget, client.Identity, options.RequiresTlsLocally, logger);
+            NbdServer server = new(exportManager, budget, client.Identity, options.Tls, logger);
             await server.RunAsync(listening, stopping);
             systemd.Notify(ServiceState.Stopping);
             await (attachServer?.WhenStoppedAsync() ?? Task.CompletedTask);
         }
         finally
         {
-            foreach (string path in options.Sockets)
+            listening.ForEach(static socket => socket.Dispose());
+            foreach (string path in paths)
             {
-                File.Delete(path);
+                ListenerSocketFactory.RemoveIfStale(path); // The next server may already be listening there.
             }
         }
+    }
+
+    /// <returns>The listening sockets, and the paths that were created for them.</returns>
+    private static async Task<(List<Socket> Listening, IReadOnlyList<string> Paths)> ListenAsync(
+        NbdOptions options, CancellationToken stopping)
+    {
+        List<Socket> listening = [.. ListenerSocketFactory.GetSystemdSockets()];
+        IReadOnlyList<string> paths = options.AllowsAttach || options.Sockets.Count + options.Addresses.Count + listening.Count > 0
+            ? options.Sockets
+            : [ListenerSocketFactory.GetDefaultPath(Environment.IsPrivilegedProcess, Environment.GetEnvironmentVariable)];
+        listening.AddRange(paths.Select(ListenerSocketFactory.ListenUnix));
+        foreach (HostPort address in options.Addresses)
+        {
+            listening.Add(await ListenerSocketFactory.ListenTcpAsync(address, stopping));
+        }
+
+        return (listening, paths);
     }
 
     /// <param name="retryForever">Whether to keep retrying through an outage, however long it lasts.</param>

@@ -10,7 +10,8 @@ namespace Cairn.Nbd.Devices;
 /// <param name="Pool">The pool ID.</param>
 /// <param name="Id">The volume ID.</param>
 /// <param name="IsShared">Whether other hosts may also write to the volume.</param>
-internal sealed record DeviceBackendId(string Volume, long Pool, string Id, bool IsReadOnly, bool IsShared = false)
+/// <param name="Snapshot">The snapshot ID, or 0 for the live volume. The name then ends with @SNAPSHOT.</param>
+internal sealed record DeviceBackendId(string Volume, long Pool, string Id, bool IsReadOnly, bool IsShared = false, long Snapshot = 0)
 {
     private const string Prefix = "cairn";
     private const string ReadOnly = "ro";
@@ -20,16 +21,32 @@ internal sealed record DeviceBackendId(string Volume, long Pool, string Id, bool
     /// <summary>Whether this device must be the volume's only writer.</summary>
     public bool IsExclusive => !IsReadOnly && !IsShared;
 
+    /// <summary>Identifies what is attached. A volume and each of its snapshots can have one device.</summary>
+    public (long Pool, string Id, long Snapshot) Key => (Pool, Id, Snapshot);
+
+    /// <summary>
+    /// Whether the name can be used as a field of this string and as a path that stays in /dev/cairn. Names come from the cluster, in which
+    /// ".." is a valid name for a pool.
+    /// </summary>
+    public bool HasSafeName => Volume.Split('/') is [_, _] parts && parts.All(static part =>
+        part is not ("" or "." or "..") && part.All(static c => char.IsAsciiLetterOrDigit(c) || "-_.+:@".Contains(c)));
+
     /// <returns>The backend, or null if the device does not belong to Cairn.</returns>
     public static DeviceBackendId? Parse(string text) =>
-        text.Split(' ') is [Prefix, { Length: > 0 } volume, var pool, { Length: > 0 } id, (ReadOnly or Writable or Shared) and var mode]
-        && long.TryParse(pool, NumberStyles.None, CultureInfo.InvariantCulture, out long poolId)
-            ? new DeviceBackendId(volume, poolId, id, mode == ReadOnly, mode == Shared)
+        text.Split(' ') is
+            [Prefix, { Length: > 0 } volume, var pool, { Length: > 0 } id, (ReadOnly or Writable or Shared) and var mode, .. var rest]
+        && ParseNumber(pool) is { } poolId
+        && (rest is [] ? 0 : rest is [var last] && mode == ReadOnly ? ParseNumber(last) : null) is { } snapshot
+            ? new DeviceBackendId(volume, poolId, id, mode == ReadOnly, mode == Shared, snapshot)
             : null;
 
     public override string ToString()
     {
         string mode = IsReadOnly ? ReadOnly : IsShared ? Shared : Writable;
-        return string.Create(CultureInfo.InvariantCulture, $"{Prefix} {Volume} {Pool} {Id} {mode}");
+        string text = string.Create(CultureInfo.InvariantCulture, $"{Prefix} {Volume} {Pool} {Id} {mode}");
+        return Snapshot == 0 ? text : string.Create(CultureInfo.InvariantCulture, $"{text} {Snapshot}");
     }
+
+    private static long? ParseNumber(string text) =>
+        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null;
 }

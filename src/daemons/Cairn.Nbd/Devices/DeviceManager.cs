@@ -23,7 +23,7 @@ internal sealed class DeviceManager(
 
     private readonly SemaphoreSlim _attachGate = new(1, 1);
     private readonly ConcurrentDictionary<int, AttachedDevice> _served = [];
-    private readonly Dictionary<string, Task> _resuming = [];
+    private readonly Dictionary<(long, string, long), Task> _resuming = [];
 
     /// <summary>Resumes the devices of the previous process. Call this first, and only once.</summary>
     public void Start()
@@ -36,7 +36,7 @@ internal sealed class DeviceManager(
                 context.Writers.TryAddDevice(backend, backend.Id);
             }
 
-            _resuming[backend.Id] = ResumeAsync(number, backend);
+            _resuming[backend.Key] = ResumeAsync(number, backend);
         }
 
         _ = PollVolumeSizesAsync();
@@ -54,17 +54,12 @@ internal sealed class DeviceManager(
     {
         IDeviceVolumeProvider volumes = await cluster.WaitAsync(cancellationToken).ConfigureAwait(false);
         Export? export = await volumes.OpenAsync(volume, cancellationToken).ConfigureAwait(false);
-        DeviceBackendId backend = new(
-            export.Volume.Info.ToString(), export.Pool, export.Volume.Info.Id, isReadOnly, export.Volume.IsShared);
+        VolumeInfo info = export.Volume.Info;
+        isReadOnly |= info.SnapshotId != 0;
+        DeviceBackendId backend = new(info.ToString(), export.Pool, info.Id, isReadOnly, export.Volume.IsShared, info.SnapshotId);
         try
         {
-            Task resumed = _resuming.GetValueOrDefault(export.Volume.Info.Id) ?? Task.CompletedTask;
-            await resumed.WaitAsync(cancellationToken).ConfigureAwait(false);
-            if (FindByVolumeId(export.Volume.Info.Id) is { IsLockLost: true } before)
-            {
-                throw new AttachException(ErrorCode.VolumeFenced, $"volume {volume} {before.Problem}");
-            }
-
+            await RequireAttachableAsync(volume, backend, cancellationToken).ConfigureAwait(false);
             if (backend.IsExclusive && !context.Writers.TryAddDevice(backend, backend.Id))
             {
                 throw new AttachException(
@@ -81,7 +76,7 @@ internal sealed class DeviceManager(
             await _attachGate.WaitAsync(cancellationToken).ConfigureAwait(false);
             try
             {
-                AttachedDevice? device = FindByVolumeId(export.Volume.Info.Id);
+                AttachedDevice? device = FindServed(backend);
                 if (device is null)
                 {
                     // The markers of an earlier device with the same number are removed below.
@@ -118,7 +113,7 @@ internal sealed class DeviceManager(
     }
 
     /// <summary>Detaches a device.</summary>
-    /// <param name="volume">The volume's name when it was attached, or its current name.</param>
+    /// <param name="volume">The volume's name when it was attached, or its current name. A snapshot can also be given by its ID.</param>
     /// <param name="force">Whether to detach the device even if it is in use. In that case, nothing waits for the cluster.</param>
     /// <exception cref="AttachException">The volume is not attached, or is in use.</exception>
     /// <exception cref="IOException">The kernel rejected the request.</exception>
@@ -128,7 +123,8 @@ internal sealed class DeviceManager(
         (int Number, DeviceBackendId Backend)[] all = [.. ListKernelDevices().Where(d => !detached.Contains(d.Number))];
         (int number, DeviceBackendId? backend) = Array.Find(all, d => d.Backend.Volume == volume) is { Backend: not null } match
             ? match
-            : Array.Find(all, d => _served.GetValueOrDefault(d.Number)?.Volume == volume);
+            : Array.Find(all, d => _served.GetValueOrDefault(d.Number)?.Volume == volume
+                || (d.Backend.Snapshot != 0 && volume == $"{d.Backend.Volume.Split('@')[0]}@{d.Backend.Snapshot}"));
         if (backend is null)
         {
             throw new AttachException(ErrorCode.VolumeNotAttached, $"volume {volume} is not attached to this host");
@@ -167,7 +163,23 @@ internal sealed class DeviceManager(
         await all.WaitAsync(ShutdownTimeout, context.Time, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    private AttachedDevice? FindByVolumeId(string id) => _served.Values.FirstOrDefault(d => d.Backend.Id == id);
+    private async Task RequireAttachableAsync(string volume, DeviceBackendId backend, CancellationToken cancellationToken)
+    {
+        if (!backend.HasSafeName)
+        {
+            throw new AttachException(
+                ErrorCode.InvalidName,
+                $"cannot attach {volume}: '{backend.Volume}' is not a valid path in /dev/cairn; rename the pool or the volume");
+        }
+
+        await _resuming.GetValueOrDefault(backend.Key, Task.CompletedTask).WaitAsync(cancellationToken).ConfigureAwait(false);
+        if (FindServed(backend) is { IsLockLost: true } before)
+        {
+            throw new AttachException(ErrorCode.VolumeFenced, $"volume {volume} {before.Problem}");
+        }
+    }
+
+    private AttachedDevice? FindServed(DeviceBackendId backend) => _served.Values.FirstOrDefault(d => d.Backend.Key == backend.Key);
 
     private DeviceStatus GetStatus(int number, DeviceBackendId backend)
     {

@@ -8,15 +8,11 @@ namespace Cairn.Nbd.Devices;
 /// <inheritdoc/>
 internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalClientIdSet localClientIds) : IDeviceVolumeProvider
 {
-    /// <exception cref="AttachException">The name refers to a snapshot, which the kernel's backend string cannot describe.</exception>
-    public Task<Export> OpenAsync(string volume, CancellationToken cancellationToken) => volume.Contains('@')
-        ? throw new AttachException(
-            ErrorCode.InvalidArgument,
-            $"cannot attach {volume} because it is a snapshot; clone it first with 'cairn volume clone'")
-        : exportManager.OpenAsync(volume, caller: null, cancellationToken);
+    public Task<Export> OpenAsync(string volume, CancellationToken cancellationToken) =>
+        exportManager.OpenAsync(volume, caller: null, cancellationToken);
 
     public Task<Export> OpenAsync(DeviceBackendId backend, CancellationToken cancellationToken) =>
-        exportManager.OpenAsync(backend.Pool, backend.Id, backend.IsShared, cancellationToken);
+        exportManager.OpenAsync(backend.Pool, backend.Id, backend.Snapshot, backend.IsShared, cancellationToken);
 
     public Task CloseAsync(Export export) => exportManager.CloseAsync(export);
 

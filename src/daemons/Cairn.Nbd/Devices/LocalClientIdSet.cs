@@ -1,4 +1,7 @@
 using System.Globalization;
+using System.Text;
+using Cairn.Linux;
+using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Nbd.Devices;
 
@@ -9,6 +12,7 @@ namespace Cairn.Nbd.Devices;
 internal sealed class LocalClientIdSet
 {
     private const int MaxRetained = 1000;
+    private const int MaxFileBytes = 32 * MaxRetained;
 
     private readonly HashSet<ulong> _ids;
 
@@ -16,15 +20,20 @@ internal sealed class LocalClientIdSet
 
     /// <summary>Records this process. Call this before it acquires any lock.</summary>
     /// <param name="path">A file on this host's local disk.</param>
+    /// <param name="legacyPath">The file of an earlier release. It is read if <paramref name="path"/> does not exist yet.</param>
     /// <exception cref="IOException">The file cannot be written or is corrupt.</exception>
-    public static LocalClientIdSet Register(string path, ulong id)
+    public static LocalClientIdSet Register(string path, ulong id, string? legacyPath = null)
     {
-        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        string[] before = File.Exists(path) ? File.ReadAllLines(path) : [];
-        string[] all = [.. before.TakeLast(MaxRetained), id.ToString(CultureInfo.InvariantCulture)];
-        // Replace the file atomically, so that a crash leaves either the old or the new one.
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+        // Another user may have replaced the legacy file, which must not prevent this process from starting.
+        IEnumerable<ulong> before = File.Exists(path)
+            ? Read(path)?.Select(known => known ?? throw CreateCorruptException(path)) ?? throw CreateCorruptException(path)
+            : (legacyPath is null ? null : Read(legacyPath))?.OfType<ulong>() ?? [];
+        ulong[] all = [.. before.TakeLast(MaxRetained), id];
+        // Replace the file atomically, so that a crash leaves either the old or the new one. CreateNew does not follow links.
         string temporaryPath = path + ".new";
-        using (FileStream file = new(temporaryPath, FileMode.Create))
+        File.Delete(temporaryPath);
+        using (FileStream file = new(temporaryPath, FileMode.CreateNew))
         {
             using StreamWriter writer = new(file, leaveOpen: true);
             writer.Write(string.Join('\n', all));
@@ -33,11 +42,22 @@ internal sealed class LocalClientIdSet
         }
 
         File.Move(temporaryPath, path, overwrite: true);
-        return new LocalClientIdSet([.. all.Select(l => ulong.TryParse(l, CultureInfo.InvariantCulture, out ulong known)
-            ? known
-            : throw new IOException(
-                $"{path} is corrupt: '{l}' is not a number. Delete the file and attach the volumes with --break-lock"))]);
+        return new LocalClientIdSet([.. all]);
     }
 
     public bool Contains(ulong id) => _ids.Contains(id);
+
+    /// <returns>The ID in each line, or null for an invalid line. The result is null if there is no file that can be trusted.</returns>
+    private static IEnumerable<ulong?>? Read(string path)
+    {
+        using SafeFileHandle? file = UntrustedFile.TryOpenOwn(path);
+        byte[] buffer = new byte[MaxFileBytes];
+        return file is null
+            ? null
+            : Encoding.ASCII.GetString(buffer, 0, RandomAccess.Read(file, buffer, 0)).Split('\n', StringSplitOptions.RemoveEmptyEntries)
+                .Select(static line => ulong.TryParse(line, CultureInfo.InvariantCulture, out ulong id) ? id : (ulong?)null);
+    }
+
+    private static IOException CreateCorruptException(string path) =>
+        new($"{path} is corrupt or is not a regular file of this user. Delete it and attach the volumes with --break-lock");
 }

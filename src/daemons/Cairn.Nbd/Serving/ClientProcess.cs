@@ -25,6 +25,14 @@ internal static class ClientProcess
     /// <summary>The start time of this process.</summary>
     public static TimeSpan OwnStartTime { get; } = FindStartTime(Environment.ProcessId) ?? Uptime;
 
+    /// <summary>Returns the process and user at the other end of a Unix socket.</summary>
+    public static (int Process, uint User) GetCredentials(Socket connection)
+    {
+        Span<byte> credentials = stackalloc byte[CredentialBytes];
+        connection.GetRawSocketOption(SocketLevel, PeerCredentials, credentials);
+        return (BitConverter.ToInt32(credentials), BitConverter.ToUInt32(credentials[sizeof(int)..]));
+    }
+
     /// <returns>The start time, or null if the process is on another host or is not visible to this one.</returns>
     public static TimeSpan? FindStartTime(Socket connection)
     {
@@ -32,9 +40,7 @@ internal static class ClientProcess
         {
             if (connection.LocalEndPoint is not IPEndPoint local)
             {
-                Span<byte> credentials = stackalloc byte[CredentialBytes];
-                connection.GetRawSocketOption(SocketLevel, PeerCredentials, credentials);
-                return FindStartTime(BitConverter.ToInt32(credentials));
+                return FindStartTime(GetCredentials(connection).Process);
             }
 
             return connection.RemoteEndPoint is IPEndPoint remote && IPAddress.IsLoopback(remote.Address)

@@ -72,14 +72,22 @@ internal sealed class ExportManager(
     }
 
     /// <summary>Opens a volume by its ID for a local user, regardless of its current name.</summary>
-    /// <exception cref="VolumeNotFoundException">The volume no longer exists.</exception>
-    public async Task<Export> OpenAsync(long poolId, string id, bool shares, CancellationToken cancellationToken)
+    /// <param name="snapshot">The snapshot ID, or 0 for the live volume.</param>
+    /// <exception cref="VolumeNotFoundException">The volume or the snapshot no longer exists.</exception>
+    public async Task<Export> OpenAsync(long poolId, string id, long snapshot, bool shares, CancellationToken cancellationToken)
     {
         string name = client.Map.Pools.GetValueOrDefault(poolId)?.Name
             ?? throw new VolumeNotFoundException($"pool {poolId} of volume {id} no longer exists", ErrorCode.PoolNotFound);
         VolumePool pool = await GetPoolAsync(name, cancellationToken).ConfigureAwait(false);
-        return await OpenAsync(pool, () => pool.GetByIdAsync(id, cancellationToken), shares, caller: null, cancellationToken)
-            .ConfigureAwait(false);
+        return await OpenAsync(pool, FindAsync, shares, caller: null, cancellationToken).ConfigureAwait(false);
+
+        async Task<VolumeInfo> FindAsync()
+        {
+            VolumeInfo live = await pool.GetByIdAsync(id, cancellationToken).ConfigureAwait(false);
+            return snapshot == 0
+                ? live
+                : await GetVolumeInfoAsync(pool, $"{live.Name}@{snapshot}", cancellationToken).ConfigureAwait(false);
+        }
     }
 
     /// <param name="mayReconnect">Whether the client may reconnect to this server and resume.</param>

@@ -9,7 +9,7 @@ namespace Cairn.Nbd.Serving;
 internal static class ListenerSocketFactory
 {
     private const int FirstDescriptor = 3;
-    private const int Backlog = 128;
+    private const int Backlog = 1024;
     private const string MachineIdPath = "/etc/machine-id";
     private const string NetworkPath = "/proc/self/ns/net";
 
@@ -42,31 +42,44 @@ internal static class ListenerSocketFactory
     /// <exception cref="ConfigException">The path is another kind of file.</exception>
     public static Socket ListenUnix(string path)
     {
-        UnixDomainSocketEndPoint address = new(path);
-        if (File.Exists(path))
+        if (File.Exists(path) && !FileStatus.IsSocket(path))
         {
-            if (!FileStatus.IsSocket(path))
-            {
-                throw new ConfigException(ErrorCode.WrongFileType, $"cannot listen on {path}: the file exists and is not a socket");
-            }
+            throw new ConfigException(ErrorCode.WrongFileType, $"cannot listen on {path}: the file exists and is not a socket");
+        }
 
-            using Socket probe = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-            try
-            {
-                probe.Connect(address);
-                throw new IOException($"another server is already listening on {path}");
-            }
-            catch (SocketException)
+        RemoveIfStale(path);
+        return File.Exists(path)
+            ? throw new IOException($"cannot listen on {path}: another server is using this socket; choose another path with --socket")
+            : BindAndListen(new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified), new PersistentUnixEndPoint(path));
+    }
+
+    /// <summary>Deletes the path only if it is a socket on which no process listens.</summary>
+    public static void RemoveIfStale(string path)
+    {
+        // A blocking call would wait for a server whose backlog is full.
+        using Socket probe = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified) { Blocking = false };
+        try
+        {
+            probe.Connect(new UnixDomainSocketEndPoint(path));
+        }
+        catch (SocketException e)
+        {
+            // Other errors, such as a lack of permission, do not show that the server has exited.
+            if (e.SocketErrorCode == SocketError.ConnectionRefused && FileStatus.IsSocket(path))
             {
                 File.Delete(path);
             }
         }
-
-        Socket socket = BindAndListen(new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified), address);
-        // Only the owner and the group may use the volumes, subject to the directory's permissions.
-        File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite);
-        return socket;
     }
+
+    /// <summary>Returns the socket to use if no address is specified. It is in a directory that other users cannot write to.</summary>
+    /// <param name="getVariable">Returns an environment variable.</param>
+    /// <exception cref="ConfigException">The user has no such directory.</exception>
+    public static string GetDefaultPath(bool isRoot, Func<string, string?> getVariable) =>
+        isRoot ? "/run/cairn.sock" // Not the service's socket, or the service could not start while this server runs.
+        : getVariable("XDG_RUNTIME_DIR") is { Length: > 0 } runtime ? Path.Combine(runtime, "cairn.sock")
+        : getVariable("HOME") is { Length: > 0 } home ? Path.Combine(home, ".cairn.sock")
+        : throw new ConfigException(ErrorCode.Usage, "cannot choose a socket: neither XDG_RUNTIME_DIR nor HOME is set; use --socket PATH");
 
     /// <exception cref="IOException">The address cannot be bound.</exception>
     public static async Task<Socket> ListenTcpAsync(HostPort address, CancellationToken cancellationToken)
@@ -82,6 +95,13 @@ internal static class ListenerSocketFactory
         try
         {
             socket.Bind(address);
+            if (address is PersistentUnixEndPoint)
+            {
+                // Only the owner and the group may use the volumes, subject to the directory's permissions. Nobody can connect yet.
+                File.SetUnixFileMode(
+                    address.ToString()!, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite);
+            }
+
             socket.Listen(Backlog);
             return socket;
         }
@@ -90,5 +110,22 @@ internal static class ListenerSocketFactory
             socket.Dispose();
             throw new IOException($"cannot listen on {address}: {e.Message}", e);
         }
+    }
+
+    /// <summary>
+    /// A socket that is bound to a <see cref="UnixDomainSocketEndPoint"/> deletes the path when it is disposed, whatever is there by then.
+    /// One that is bound to this wrapper does not.
+    /// </summary>
+    private sealed class PersistentUnixEndPoint(string path) : EndPoint
+    {
+        private readonly UnixDomainSocketEndPoint _address = new(path);
+
+        public override AddressFamily AddressFamily => AddressFamily.Unix;
+
+        public override SocketAddress Serialize() => _address.Serialize();
+
+        public override EndPoint Create(SocketAddress socketAddress) => _address.Create(socketAddress);
+
+        public override string ToString() => _address.ToString();
     }
 }

@@ -5,7 +5,6 @@ using System.Security.Authentication;
 using Cairn.Client;
 using Cairn.Common;
 using Cairn.Maps.Auth;
-using Cairn.Messaging;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;
 using Cairn.Nbd.Protocol;
@@ -19,31 +18,31 @@ namespace Cairn.Nbd.Serving;
 /// <param name="socket">The socket, which this connection owns.</param>
 /// <param name="loop">The event loop that serves both the socket and the cluster's replies.</param>
 /// <param name="identity">The server's TLS identity, or null for a connection without TLS.</param>
+/// <param name="ticket">The connection's place within the limits, which this connection owns.</param>
 internal sealed class NbdConnection(
-    Socket socket, EventLoop loop, EntityIdentity? identity, ExportManager exportManager, RequestBudget budget, TimeProvider time,
-    ILogger logger)
+    Socket socket, EventLoop loop, EntityIdentity? identity, ExportManager exportManager, RequestBudget budget,
+    ConnectionLimiter.Ticket ticket, ILogger logger)
 {
-    /// <summary>This is long because the client may be an interactive shell.</summary>
-    private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromMinutes(5);
-
     private readonly string _client = socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
     private readonly bool _isLocal = socket.RemoteEndPoint is not IPEndPoint { Address: var address } || IPAddress.IsLoopback(address);
     private IByteChannel _channel = identity is null ? new LoopChannel(socket, loop) : new SocketChannel(socket);
     private ClientPermissions? _caller;
     private Export? _export;
+    private ClientUsage? _usage;
 
     /// <summary>Whether the connection ended without the client requesting it, so that the client may reconnect and resume.</summary>
     private bool _mayReconnect;
+
+    /// <summary>Breaks the connection, so that all pending sends and receives fail.</summary>
+    public void Abort() => _channel.Abort();
 
     /// <summary>Returns when the client has disconnected or the server is shutting down.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         try
         {
-            BufferedChannelReader input = new(_channel);
-            if (await NegotiateAsync(stopping).ConfigureAwait(false) is (var negotiatedOptions, { } rest))
+            if (await NegotiateAsync(ticket.HandshakeCanceled).ConfigureAwait(false) is (var negotiatedOptions, { } input))
             {
-                input = rest;
                 await ServeAsync(input, negotiatedOptions, stopping).ConfigureAwait(false);
             }
         }
@@ -55,6 +54,7 @@ internal sealed class NbdConnection(
         finally
         {
             _channel.Dispose();
+            ticket.Dispose();
             if (_export is { } export)
             {
                 logger.ClientDisconnected(_client, export.Volume.Info.ToString());
@@ -68,7 +68,7 @@ internal sealed class NbdConnection(
         Export export = _export!;
         logger.ClientConnected(_client, export.Volume.Info.ToString());
         (_channel as LoopChannel)?.MarkEstablished();
-        RequestBudget.Share share = budget.CreateShare();
+        RequestBudget.Share share = budget.CreateShare(_usage);
         ReplySender sender = new(_channel, identity is null ? loop : null, share.Release);
         VolumeClient client = exportManager.WriterAdmissionPolicy.Register(export.Volume, () => ClientProcess.FindStartTime(socket));
         TransmissionLoop transmission = new(
@@ -108,23 +108,27 @@ internal sealed class NbdConnection(
     }
 
     /// <returns>The negotiated options and the reader, or null if the client disconnected.</returns>
-    private async Task<(NegotiatedOptions Terms, BufferedChannelReader Input)?> NegotiateAsync(CancellationToken stopping)
+    private async Task<(NegotiatedOptions Terms, BufferedChannelReader Input)?> NegotiateAsync(CancellationToken cancellationToken)
     {
-        using TimeoutSource timeout = new(HandshakeTimeout, time, stopping);
         BufferedChannelReader input = new(_channel);
         NbdHandshake nbdHandshake = new(requiresTls: identity is not null);
-        await _channel.SendAsync(NbdHandshake.Greeting, timeout.Token).ConfigureAwait(false);
-        while (await input.ReadAsync(nbdHandshake.BytesNeeded, timeout.Token).ConfigureAwait(false) is { } bytes)
+        await _channel.SendAsync(NbdHandshake.Greeting, cancellationToken).ConfigureAwait(false);
+        while (await input.ReadAsync(nbdHandshake.BytesNeeded, cancellationToken).ConfigureAwait(false) is { } bytes)
         {
             HandshakeStep step = nbdHandshake.Process(bytes.Span);
             while (step is FindExportStep or ListExportsStep)
             {
-                step = await HandleLookupAsync(nbdHandshake, step, timeout.Token).ConfigureAwait(false);
+                step = await HandleLookupAsync(nbdHandshake, step, cancellationToken).ConfigureAwait(false);
+            }
+
+            if (step is StartTransmissionStep)
+            {
+                _usage = await ticket.AdmitAsync().ConfigureAwait(false);
             }
 
             if (!step.Reply.IsEmpty)
             {
-                await _channel.SendAsync(step.Reply, timeout.Token).ConfigureAwait(false);
+                await _channel.SendAsync(step.Reply, cancellationToken).ConfigureAwait(false);
             }
 
             switch (step)
@@ -134,7 +138,7 @@ internal sealed class NbdConnection(
                 case DisconnectStep:
                     return null;
                 case StartTlsStep when input.IsEmpty: // Plaintext that was sent early must not be treated as having been sent over TLS.
-                    await StartTlsAsync(timeout.Token).ConfigureAwait(false);
+                    await StartTlsAsync(cancellationToken).ConfigureAwait(false);
                     input = new BufferedChannelReader(_channel);
                     nbdHandshake.OnTlsStarted();
                     break;
@@ -172,7 +176,7 @@ internal sealed class NbdConnection(
         }
         catch (Exception e) when (e is ExportException or VolumeException or CairnException)
         {
-            logger.ClientRejected(_client, e.Message);
+            ticket.LogRejection(e.Message);
             return nbdHandshake.Reject(
                 (e as ExportException)?.Reply
                     ?? (e is VolumeNotFoundException or PoolNotFoundException ? OptionReplyType.Unknown : OptionReplyType.Policy),
@@ -200,6 +204,7 @@ internal sealed class NbdConnection(
             cancellationToken).ConfigureAwait(false);
         _channel = new TlsChannel(socket, stream);
         _caller = new ClientPermissions(peer.Name.ToString(), peer.Generation);
+        ticket.SetAuthenticated(PeerName.Of(peer));
     }
 
     /// <summary>Shuts down receiving. Replies can still be sent.</summary>

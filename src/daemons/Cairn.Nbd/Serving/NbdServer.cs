@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Linux;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;
 using Cairn.Security;
@@ -9,9 +10,9 @@ namespace Cairn.Nbd.Serving;
 
 /// <summary>Accepts clients on the given sockets until it is stopped.</summary>
 /// <param name="identity">The TLS identity for remote clients, which must use TLS with a certificate from the cluster CA.</param>
-/// <param name="requiresTlsLocally">Whether local clients must also use TLS.</param>
+/// <param name="tls">Determines which clients must use TLS.</param>
 internal sealed class NbdServer(
-    ExportManager exportManager, RequestBudget budget, EntityIdentity identity, bool requiresTlsLocally, ILogger logger)
+    ExportManager exportManager, RequestBudget budget, EntityIdentity identity, TlsPolicy tls, ILogger logger)
 {
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
@@ -19,6 +20,10 @@ internal sealed class NbdServer(
     /// About as long as systemd and administrators are willing to wait. Clients resend unanswered requests when they reconnect.
     /// </summary>
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(8);
+
+    /// <summary>Each connection has buffers of up to 200 KiB, in addition to its requests.</summary>
+    private readonly ConnectionLimiter _limiter = new(
+        maxConnections: Math.Min(2048, OpenFileLimit.Max / 4), maxHandshakes: Math.Min(1024, OpenFileLimit.Max / 8), identity.Time, logger);
 
     private readonly Lock _lock = new();
     private readonly HashSet<Task> _connections = [];
@@ -61,7 +66,7 @@ internal sealed class NbdServer(
                 catch (SocketException e)
                 {
                     // The process is out of file descriptors, or a client disconnected immediately. Keep accepting others.
-                    logger.ClientRejected("a client", e.Message);
+                    _limiter.LogRejection("a client", e.Message);
                     await Task.Delay(ReportInterval, identity.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
             }
@@ -70,8 +75,6 @@ internal sealed class NbdServer(
 
     private void StartConnection(Socket socket, CancellationToken stopping)
     {
-        bool isLocal = socket.LocalEndPoint is UnixDomainSocketEndPoint
-            || (socket.LocalEndPoint is IPEndPoint ip && IPAddress.IsLoopback(ip.Address));
         if (socket.LocalEndPoint is IPEndPoint)
         {
             socket.NoDelay = true;
@@ -82,9 +85,17 @@ internal sealed class NbdServer(
             LocalSocket.Configure(socket); // With the default buffer size, the reply to a large read is sent in many fragments.
         }
 
+        bool requiresTls = tls.IsRequired(socket.LocalEndPoint!);
+        ConnectionLimiter.Ticket ticket = _limiter.BeginHandshake(PeerName.Of(socket), stopping);
+        if (!requiresTls)
+        {
+            ticket.SetAuthenticated(ticket.Client);
+        }
+
         NbdConnection connection = new(
-            socket, EventLoop.GetNextClientLoop(), isLocal && !requiresTlsLocally ? null : identity, exportManager, budget, identity.Time,
-            logger);
+            socket, EventLoop.GetNextClientLoop(), requiresTls ? identity : null, exportManager, budget, ticket, logger);
+        // This also ends a send to a peer that does not read, and frees the descriptor before the next connection is accepted.
+        ticket.HandshakeCanceled.Register(connection.Abort);
         Task running = Task.Run(() => connection.RunAsync(stopping), CancellationToken.None);
         lock (_lock)
         {

@@ -10,7 +10,7 @@ internal sealed class RequestExecutor(
     ReplySender sender, Export export, NegotiatedOptions negotiatedOptions, Func<Task>? admit, Action<string>? onLockLost)
 {
     /// <summary>A client that needs more extents sends another query.</summary>
-    private const int MaxExtents = 1024;
+    public const int MaxExtents = 1024;
 
     private readonly TaskCompletionSource _done = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _inFlight = 1; // The connection itself counts as one.

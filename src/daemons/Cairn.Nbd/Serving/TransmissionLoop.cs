@@ -23,6 +23,11 @@ internal sealed class TransmissionLoop(
 {
     private readonly RequestExecutor _executor = new(sender, export, negotiatedOptions, admit, onLockLost);
 
+    /// <summary>The size of the largest block status reply, which has a list of extents for each context.</summary>
+    private readonly long _maxStatusBytes =
+        (1L + (negotiatedOptions.DirtyBitmaps.IsDefault ? 0 : negotiatedOptions.DirtyBitmaps.Length))
+        * RequestExecutor.MaxExtents * 2 * sizeof(uint);
+
     /// <summary>Whether the client has disconnected cleanly.</summary>
     public bool DisconnectedCleanly { get; private set; }
 
@@ -58,9 +63,12 @@ internal sealed class TransmissionLoop(
         }
 
         // A write's data arrives before the request is validated, so it is always charged to the budget.
-        long reserved = request.Command is CommandCode.Read or CommandCode.Write
-            ? Math.Min(request.Length, ExportInfo.MaxPayloadBytes)
-            : 0;
+        long reserved = Math.Min(ExportInfo.MaxPayloadBytes, request.Command switch
+        {
+            CommandCode.Read or CommandCode.Write => request.Length,
+            CommandCode.BlockStatus => _maxStatusBytes,
+            _ => 0,
+        });
         await budget.AcquireAsync(reserved).ConfigureAwait(false);
         NbdError error;
         WritePayload writePayload = default;

@@ -6,7 +6,7 @@ namespace Cairn.Hosting.Listening;
 /// Limits the log messages that unauthenticated peers can trigger, so that they cannot fill a disk or push everything else out of the
 /// journal.
 /// </summary>
-internal sealed class LogRateLimiter
+public sealed class LogRateLimiter
 {
     private const int LinesPerMinute = 60;
     private const long MinuteMs = 60_000;

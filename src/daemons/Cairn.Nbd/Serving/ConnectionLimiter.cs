@@ -1,0 +1,160 @@
+using Cairn.Hosting.Listening;
+using Cairn.Messaging;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Nbd.Serving;
+
+/// <summary>
+/// Limits handshakes and established connections. When there are too many handshakes, the client with the most loses its oldest, so a flood
+/// only displaces itself. An established connection is never closed, because its guest would get I/O errors. Instead, a client may have at
+/// most as many as it leaves free, and further ones wait at the end of their handshake. Thread-safe.
+/// </summary>
+internal sealed class ConnectionLimiter(int maxConnections, int maxHandshakes, TimeProvider time, ILogger logger)
+{
+    /// <summary>The time until a peer must have authenticated. A TLS handshake takes milliseconds.</summary>
+    public static readonly TimeSpan AuthenticationTimeout = TimeSpan.FromSeconds(30);
+
+    /// <summary>This is long because the client may be an interactive shell, or the cluster may be unavailable.</summary>
+    public static readonly TimeSpan HandshakeTimeout = TimeSpan.FromMinutes(5);
+
+    private readonly Lock _lock = new();
+    private readonly LogRateLimiter _logLimiter = new();
+    private readonly List<Ticket> _handshakes = [];
+    private readonly Dictionary<string, ClientUsage> _clients = [];
+    private int _connections;
+
+    /// <summary>Registers a new connection. Dispose the result when it has ended.</summary>
+    /// <param name="peer">See <see cref="PeerName"/>.</param>
+    public Ticket BeginHandshake(string peer, CancellationToken stopping)
+    {
+        Ticket ticket = new(this, peer, new TimeoutSource(AuthenticationTimeout, time, stopping));
+        Ticket? victim = null;
+        lock (_lock)
+        {
+            _handshakes.Add(ticket);
+            if (_handshakes.Count > maxHandshakes)
+            {
+                victim = _handshakes.GroupBy(static t => t.Client).MaxBy(static tickets => tickets.Count())!.First();
+                _handshakes.Remove(victim);
+            }
+        }
+
+        victim?.LogRejection($"the limit of {maxHandshakes} concurrent handshakes has been reached");
+        victim?.Cancel();
+        return ticket;
+    }
+
+    /// <summary>Logs a rejection, unless there have been too many. Anyone who can connect can cause them.</summary>
+    public void LogRejection(string client, string reason)
+    {
+        if (_logLimiter.TryAcquire(time))
+        {
+            logger.ClientRejected(client, reason);
+        }
+    }
+
+    private void RequestAdmission(Ticket ticket)
+    {
+        lock (_lock)
+        {
+            ticket.IsWaiting = true;
+            if (!_handshakes.Contains(ticket) || TryAdmit(ticket))
+            {
+                return;
+            }
+        }
+
+        if (_logLimiter.TryAcquire(time))
+        {
+            logger.ConnectionDelayed(ticket.Client);
+        }
+    }
+
+    private bool TryAdmit(Ticket ticket)
+    {
+        ClientUsage usage = _clients.GetValueOrDefault(ticket.Client) ?? new ClientUsage();
+        if (usage.Connections >= maxConnections - _connections)
+        {
+            return false;
+        }
+
+        _handshakes.Remove(ticket);
+        _clients[ticket.Client] = usage;
+        usage.Connections++;
+        _connections++;
+        ticket.Admission.SetResult(usage);
+        return true;
+    }
+
+    private void Release(Ticket ticket)
+    {
+        lock (_lock)
+        {
+            _handshakes.Remove(ticket);
+            if (!ticket.Admission.Task.IsCompleted)
+            {
+                return;
+            }
+
+            _connections--;
+            if (--_clients[ticket.Client].Connections == 0)
+            {
+                _clients.Remove(ticket.Client);
+            }
+
+            _handshakes.FindAll(static t => t.IsWaiting).ForEach(t => TryAdmit(t));
+        }
+    }
+
+    /// <summary>One connection's place, first among the handshakes and then among the established connections.</summary>
+    internal sealed class Ticket(ConnectionLimiter limiter, string peer, TimeoutSource timeout) : IDisposable
+    {
+        /// <summary>The name under which the connection is counted.</summary>
+        public string Client { get; private set; } = peer;
+
+        /// <summary>Canceled if the handshake times out, is displaced, or the server stops. It is not canceled after admission.</summary>
+        public CancellationToken HandshakeCanceled { get; } = timeout.Token;
+
+        /// <summary>Guarded by the limiter's lock, as is the completion of <see cref="Admission"/>.</summary>
+        public bool IsWaiting { get; set; }
+
+        public TaskCompletionSource<ClientUsage> Admission { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        /// <summary>Records that the peer has authenticated, or does not have to.</summary>
+        public void SetAuthenticated(string client)
+        {
+            Client = client;
+            timeout.Restart(HandshakeTimeout);
+        }
+
+        /// <summary>Waits indefinitely until the client may have another connection. The client must be authorized.</summary>
+        public async Task<ClientUsage> AdmitAsync()
+        {
+            timeout.Restart(Timeout.InfiniteTimeSpan);
+            limiter.RequestAdmission(this);
+            ClientUsage usage = await Admission.Task.WaitAsync(HandshakeCanceled).ConfigureAwait(false);
+            timeout.Dispose();
+            return usage;
+        }
+
+        public void LogRejection(string reason) => limiter.LogRejection(Client, reason);
+
+        public void Cancel()
+        {
+            try
+            {
+                timeout.Cancel();
+            }
+            catch (ObjectDisposedException)
+            {
+                // The connection has just ended.
+            }
+        }
+
+        public void Dispose()
+        {
+            limiter.Release(this);
+            timeout.Dispose();
+        }
+    }
+}
