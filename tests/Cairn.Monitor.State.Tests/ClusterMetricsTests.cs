@@ -36,6 +36,15 @@ public sealed class ClusterMetricsTests
     }
 
     [Fact]
+    public void The_share_of_snapshots_is_exported_for_each_pool()
+    {
+        MetricPage page = CollectMetrics(CreateHealthyCluster())!;
+        double Sum(string name) => page.Families.Single(f => f.Name == name).Samples.Sum(static s => s.Value);
+        Assert.NotEqual(0, Sum("cairn_pool_snapshot_bytes"));
+        Assert.Equal(Sum("ceph_pool_stored") / 4, Sum("cairn_pool_snapshot_bytes"));
+    }
+
+    [Fact]
     public void A_failed_OSD_is_reported_as_down_and_its_check_is_raised()
     {
         World world = CreateHealthyCluster();
@@ -172,6 +181,7 @@ public sealed class ClusterMetricsTests
                         Up = { mapping.Up.Select(static o => o.Value) },
                         Acting = { mapping.Acting.Select(static o => o.Value) },
                         Bytes = 1000,
+                        SnapshotBytes = 250,
                         WriteOps = writes,
                     };
                 }),

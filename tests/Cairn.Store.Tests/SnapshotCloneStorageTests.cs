@@ -41,6 +41,37 @@ public sealed class SnapshotCloneStorageTests
         Assert.Equal(0, store.Usage.DataBytes);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task The_bytes_of_clones_follow_a_split_and_survive_a_restart(bool isCleanShutdown)
+    {
+        using var directory = new TemporaryStore();
+        ObjectStore store = await directory.OpenAsync();
+        PgId child = new(1, 1);
+        ObjectId[] ids = [.. Enumerable.Range(0, 8).Select(static i => new ObjectId(1, "", $"o{i}"))];
+        await Submit(store, new CreateCollection());
+        foreach (ObjectId id in ids)
+        {
+            await Submit(store, new WriteData(id, 0, new byte[Blocks * Block]), new CloneObject(id, id.AtSnapshot(1)));
+            await Submit(store, new WriteData(id, 0, new byte[Block]), new ZeroData(id, 70 * Block, 2 * Block));
+            await Submit(store, new WriteData(id, Blocks * Block, new byte[Block])); // The clone has no data there.
+        }
+
+        Assert.Equal(8 * 3 * Block, store.GetCloneBytes(Pg));
+        await Submit(store, new SplitCollection(child, 2));
+        int moved = store.ListObjects(child, null, 9).Count;
+        Assert.InRange(moved, 1, 7);
+        (long, long) expected = ((8 - moved) * 3 * Block, moved * 3 * Block);
+        Assert.Equal(expected, (store.GetCloneBytes(Pg), store.GetCloneBytes(child)));
+
+        await (isCleanShutdown ? store.DisposeAsync() : store.CloseWithoutCheckpointAsync());
+        await using ObjectStore again = await directory.OpenAsync();
+        Assert.Equal(expected, (again.GetCloneBytes(Pg), again.GetCloneBytes(child)));
+        await Submit(again, [.. again.ListObjects(Pg, null, 9).Select(static o => new RemoveObject(o.Id))]);
+        Assert.Equal((0, expected.Item2), (again.GetCloneBytes(Pg), again.GetCloneBytes(child)));
+    }
+
     /// <summary>Otherwise lookups and listings would have to scan all clones.</summary>
     [Fact]
     public async Task An_object_with_many_clones_is_listed_once_and_each_clone_has_its_own_sort_key()
@@ -127,6 +158,8 @@ public sealed class SnapshotCloneStorageTests
                 }
 
                 AssertChangesReported(store, [.. clones, new(ObjectId.Head, current)]);
+                long headBytes = store.ListAllocatedRanges(Pg, Id, 0, ulong.MaxValue).Sum(static r => (long)r.Length);
+                Assert.Equal(store.Usage.DataBytes - headBytes, store.GetCloneBytes(Pg));
             }
         }
 

@@ -10,6 +10,6 @@ public sealed record ClusterUsage(long CapacityBytes, long UsedBytes, long Avail
 /// <summary>The space usage of a pool.</summary>
 /// <param name="Name">The pool name.</param>
 /// <param name="Objects">The number of objects.</param>
-/// <param name="Bytes">The size of their data, excluding replication.</param>
+/// <param name="Bytes">The size of their data, including snapshots and excluding replication.</param>
 /// <param name="AvailableBytes">The amount of data that can still be written before an OSD is full, excluding replication.</param>
 public sealed record PoolUsage(string Name, long Objects, long Bytes, long AvailableBytes);

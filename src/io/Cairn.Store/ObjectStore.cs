@@ -196,6 +196,8 @@ public sealed class ObjectStore : IObjectStore
 
     public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone) => View.ListChangedRanges(pg, clone);
 
+    public long GetCloneBytes(PgId pg) => View.GetCloneBytes(pg);
+
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => View.GetXattr(pg, id, name);
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id) => View.GetXattrs(pg, id);

@@ -35,6 +35,8 @@ internal sealed class FlatCatalog : IObjectCatalog
 
     public IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length) => [];
 
+    public long GetCloneBytes(PgId pg) => 0;
+
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => null;
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id) => [];

@@ -37,6 +37,41 @@ public sealed class SnapshotTests
     }
 
     [Fact]
+    public void The_statistics_include_the_data_that_only_snapshots_reference()
+    {
+        (long, long) GetUsage()
+        {
+            _cluster.RunFor(6000);
+            return (_cluster.Primary.LastStats!.Bytes, _cluster.Primary.LastStats.SnapshotBytes);
+        }
+
+        _cluster.Write("a", "1111");
+        ulong first = CreateSnapshot();
+        Assert.Equal((4, 0), GetUsage());
+        _cluster.Down(1, 0, 2);
+        _cluster.Run();
+        _cluster.Write("a", "22222");
+        ulong second = CreateSnapshot();
+        _cluster.Execute("a", new RollbackOp(first));
+        Assert.Equal((4, 9), GetUsage());
+
+        _cluster.Up(1, 1, 0, 2); // The new primary recovers the clones.
+        Assert.Equal((4, 9), GetUsage());
+        _cluster.AdvanceMap([3, 1, 0]); // This one had no copy of the PG.
+        Assert.Equal((4, 9), GetUsage());
+        Assert.Equal(new OsdId(3), _cluster.Primary.Id);
+
+        _cluster.AdvanceMap(null, static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { Flags = PoolFlags.Full }) });
+        _cluster.Run();
+        _cluster.Execute("a", new RemoveOp());
+        Assert.Equal((0, 9), GetUsage());
+        RemoveSnapshots(second);
+        Assert.Equal((0, 4), GetUsage());
+        RemoveSnapshots(first);
+        Assert.Equal((0, 0), GetUsage());
+    }
+
+    [Fact]
     public void Objects_created_or_removed_between_snapshots_appear_in_the_right_ones()
     {
         ulong before = CreateSnapshot();

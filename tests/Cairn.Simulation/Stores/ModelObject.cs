@@ -74,6 +74,18 @@ public sealed record ModelObject
         return this with { Data = data, IsStored = stored, Corrupt = Corrupt && size > 0 };
     }
 
+    /// <summary>Counts the allocated bytes that differ from those of the next newer clone or the head.</summary>
+    public long CountBytesNotSharedWith(ModelObject newer)
+    {
+        long count = 0;
+        for (int at = 0; at < Data.Length; at++)
+        {
+            count += IsStored[at] && !(at < newer.Data.Length && newer.IsStored[at] && newer.Data[at] == Data[at]) ? 1 : 0;
+        }
+
+        return count;
+    }
+
     /// <summary>Computes a checksum of everything that a client can see. It is equal for identical replicas.</summary>
     public uint ComputeFingerprint()
     {

@@ -145,6 +145,13 @@ public sealed class ModelStore : IObjectCatalog
         return found;
     }
 
+    public long GetCloneBytes(PgId pg)
+    {
+        ModelCollection collection = Content.GetValueOrDefault(pg) ?? ModelCollection.Empty;
+        return collection.Objects.Where(static o => o.Value.Older != 0)
+            .Sum(o => collection.Objects[o.Key.AtSnapshot(o.Value.Older)].CountBytesNotSharedWith(o.Value));
+    }
+
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => Find(pg, id)?.Xattrs.GetValueOrDefault(name);
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id) =>

@@ -45,6 +45,9 @@ public sealed class GoldenImageTests
             Assert.EndsWith(StoreFormatter.FormatDigest(data!.Memory.Span), CloneDescription, StringComparison.Ordinal);
         }
 
+        long headBytes = store.ListCollections().Sum(p => store.ListObjects(p, null, int.MaxValue)
+            .SelectMany(o => store.ListAllocatedRanges(p, o.Id, 0, ulong.MaxValue)).Sum(static r => (long)r.Length));
+        Assert.Equal(store.Usage.DataBytes - headBytes, store.GetCloneBytes(pg));
         Assert.Equal(TemporaryStore.Identity, store.Identity);
         await store.SubmitAsync(new PgId(9, 0), new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         await store.DisposeAsync();

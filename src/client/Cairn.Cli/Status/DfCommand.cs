@@ -18,13 +18,14 @@ internal static class DfCommand
 
 internal sealed record DfView(ulong CapacityBytes, ulong UsedBytes, ulong AvailableBytes, IReadOnlyList<DfView.Pool> Pools)
 {
-    internal sealed record Pool(long Id, string Name, uint Pgs, ulong Objects, ulong Bytes, ulong UsedBytes, ulong AvailableBytes);
+    internal sealed record Pool(
+        long Id, string Name, uint Pgs, ulong Objects, ulong Bytes, ulong SnapshotBytes, ulong UsedBytes, ulong AvailableBytes);
 
     public static DfView From(DfReply reply) => new(
         reply.CapacityBytes,
         reply.UsedBytes,
         reply.AvailableBytes,
-        [.. reply.Pools.Select(p => new Pool(p.Id, p.Name, p.Pgs, p.Objects, p.Bytes, p.UsedBytes, p.AvailableBytes))]);
+        [.. reply.Pools.Select(p => new Pool(p.Id, p.Name, p.Pgs, p.Objects, p.Bytes, p.SnapshotBytes, p.UsedBytes, p.AvailableBytes))]);
 
     public void Write(TextWriter output)
     {
@@ -33,7 +34,8 @@ internal sealed record DfView(ulong CapacityBytes, ulong UsedBytes, ulong Availa
             + $"({UnitFormatter.FormatPercent(UsedBytes, CapacityBytes)}%), "
             + $"{UnitFormatter.FormatBytes(AvailableBytes)} available");
         output.WriteLine();
-        TextTable table = new TextTable("POOL", "ID", "PGS", "OBJECTS", "STORED", "USED", "MAX AVAIL").AlignRight(1, 2, 3, 4, 5, 6);
+        TextTable table = new TextTable("POOL", "ID", "PGS", "OBJECTS", "STORED", "(SNAPSHOTS)", "USED", "MAX AVAIL")
+            .AlignRight(1, 2, 3, 4, 5, 6, 7);
         foreach (Pool pool in Pools)
         {
             table.AddRow(
@@ -42,6 +44,7 @@ internal sealed record DfView(ulong CapacityBytes, ulong UsedBytes, ulong Availa
                 pool.Pgs.ToString(CultureInfo.InvariantCulture),
                 UnitFormatter.FormatCount(pool.Objects),
                 UnitFormatter.FormatBytes(pool.Bytes),
+                UnitFormatter.FormatBytes(pool.SnapshotBytes),
                 UnitFormatter.FormatBytes(pool.UsedBytes),
                 UnitFormatter.FormatBytes(pool.AvailableBytes));
         }

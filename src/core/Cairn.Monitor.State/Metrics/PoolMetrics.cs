@@ -51,7 +51,11 @@ internal static class PoolMetrics
 
         void Gauge(string name, string help, Func<PoolView, double?> value) => AddPoolSamples(page.AddGauge(name, help), pools, value);
 
-        Gauge("ceph_pool_stored", "Bytes stored in a pool, before replication.", static p => p.Summary.Bytes);
+        Gauge("ceph_pool_stored", "Bytes stored in a pool, including snapshots, before replication.", static p => p.Summary.Bytes);
+        Gauge(
+            "cairn_pool_snapshot_bytes",
+            "Bytes in a pool that only snapshots reference, before replication.",
+            static p => p.Summary.SnapshotBytes);
         Gauge("ceph_pool_stored_raw", "Bytes stored in a pool, including all replicas.", static p => p.UsedBytes);
         Gauge("ceph_pool_bytes_used", "Raw bytes used by a pool across all OSDs.", static p => p.UsedBytes);
         Gauge("ceph_pool_max_avail", "Bytes available to a pool.", static p => p.AvailableBytes);

@@ -13,6 +13,9 @@ public sealed class PgSummary
 
     public ulong Bytes { get; private set; }
 
+    /// <summary>The part of <see cref="Bytes"/> that only snapshots reference.</summary>
+    public ulong SnapshotBytes { get; private set; }
+
     public ulong Degraded { get; private set; }
 
     public ulong Misplaced { get; private set; }
@@ -44,6 +47,7 @@ public sealed class PgSummary
         {
             Objects += stat.Objects;
             Bytes += stat.Bytes;
+            SnapshotBytes += stat.SnapshotBytes;
             Degraded += stat.ObjectsDegraded;
             Misplaced += stat.ObjectsMisplaced;
             Unfound += stat.ObjectsUnfound;

@@ -20,6 +20,9 @@ public interface IObjectCatalog
     /// <summary>Lists the ranges where a clone may differ from the next newer clone or the head, in order.</summary>
     IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone);
 
+    /// <summary>Returns the size of the PG's data that only snapshot clones reference. Shared data counts once.</summary>
+    long GetCloneBytes(PgId pg);
+
     /// <returns>The value, or null if the object or the xattr does not exist.</returns>
     byte[]? GetXattr(PgId pg, ObjectId id, string name);
 

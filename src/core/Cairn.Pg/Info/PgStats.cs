@@ -33,7 +33,11 @@ public sealed record PgStats
 
     public long Objects { get; init; }
 
+    /// <summary>The total size of the objects' heads.</summary>
     public long Bytes { get; init; }
+
+    /// <summary>The size of the data that only snapshot clones reference, according to the primary's store.</summary>
+    public long SnapshotBytes { get; init; }
 
     /// <summary>The number of object copies that are missing or out of date.</summary>
     public long Degraded { get; init; }

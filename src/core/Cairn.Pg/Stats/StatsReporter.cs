@@ -81,6 +81,7 @@ internal sealed class StatsReporter(
             LogSize = pg.Log.Count,
             Objects = pg.ObjectCount,
             Bytes = pg.Bytes,
+            SnapshotBytes = pg.Catalog.GetCloneBytes(pg.Id),
             Degraded = shortfall > 0 ? Math.Max(0, degraded - backfilled) : degraded,
             Misplaced = shortfall > 0 ? 0 : toBackfill,
             Unfound = isActive && !pg.Missing.IsEmpty ? missingLocator.Unfound.Count() : 0,

@@ -66,6 +66,7 @@ internal static class DfReplyBuilder
             Name = pool.Name,
             Objects = sum.Objects,
             Bytes = sum.Bytes,
+            SnapshotBytes = sum.SnapshotBytes,
             UsedBytes = sum.Bytes * (ulong)pool.Size,
             AvailableBytes = PoolCapacityEstimator.GetAvailableBytes(map, stats, pgs) ?? 0,
             Pgs = sum.Pgs,

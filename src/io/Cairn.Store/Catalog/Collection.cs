@@ -24,6 +24,9 @@ internal sealed class Collection(ulong id, PgId pg)
     /// </summary>
     public SortKeyList Clones { get; } = new();
 
+    /// <summary>The size of the data that the clones own. It is not stored: startup sums it while it loads the extents.</summary>
+    public long CloneBytes { get; set; }
+
     /// <summary>Maps each metadata key to the ID of its index record.</summary>
     public SortedBlockMap<string, ulong, NameComparer> Meta { get; } = new();
 

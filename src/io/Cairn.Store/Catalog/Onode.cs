@@ -20,6 +20,8 @@ internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
 
     public ObjectId Id { get; } = id;
 
+    public bool IsClone => Id.Snapshot != ObjectId.Head;
+
     public ulong Size { get; set; }
 
     public Eversion Version { get; set; }

@@ -28,6 +28,9 @@ internal sealed class StoreCatalog
     private readonly OnodeWriteBack _writeBack;
     private readonly OnodeCache _cache;
 
+    /// <summary>While loading: the clones in the order of their IDs, which is also the order in which their chunks follow.</summary>
+    private readonly Queue<(ulong Uid, Collection Collection)> _loadedClones = [];
+
     /// <summary>Most operations are on the same object as the previous one.</summary>
     private Onode? _lastFound;
 
@@ -102,6 +105,12 @@ internal sealed class StoreCatalog
                 from.GetSortKeyList(onode.Id).Remove(sortKey);
                 to.GetSortKeyList(onode.Id).Add(sortKey);
                 onode.Collection = to;
+                if (onode.IsClone)
+                {
+                    long bytes = onode.FirstChunk.DataBytes + onode.ExtraChunks.EnumerateAll().Sum(n => FindChunk(onode, n)!.DataBytes);
+                    from.CloneBytes -= bytes;
+                    to.CloneBytes += bytes;
+                }
             }
 
             _cache.Trim();
@@ -260,7 +269,9 @@ internal sealed class StoreCatalog
         }
 
         MarkChunkDirty(onode, chunk);
+        long before = DataBytes;
         chunk.Put(extent, _accounting);
+        UpdateCloneBytes(onode, before);
     }
 
     /// <summary>Replaces one of the chunk's extents with one that holds the same bytes at a different location.</summary>
@@ -275,7 +286,9 @@ internal sealed class StoreCatalog
     {
         Chunk chunk = FindChunk(onode, number)!;
         MarkChunkDirty(onode, chunk);
+        long before = DataBytes;
         chunk.PunchHole(from, to, _accounting);
+        UpdateCloneBytes(onode, before);
         if (number == 0 || !chunk.IsEmpty)
         {
             return;
@@ -367,6 +380,8 @@ internal sealed class StoreCatalog
     /// <summary>Finishes loading after all records of the checkpoint have been read.</summary>
     public void EndLoad()
     {
+        _loadedClones.Clear();
+        _loadedClones.TrimExcess();
         foreach (Collection collection in _byPg.Values)
         {
             collection.EndLoad();
@@ -407,10 +422,15 @@ internal sealed class StoreCatalog
 
                 onodeOwner.AddLoadedObject(summary.SortKey, summary.IsClone);
                 ObjectCount++;
-                LoadExtents(summary.First);
+                if (summary.IsClone)
+                {
+                    _loadedClones.Enqueue((key.Owner, onodeOwner));
+                }
+
+                LoadExtents(summary.First, summary.IsClone ? onodeOwner : null);
                 break;
             case IndexRecordKind.Chunk:
-                LoadExtents(ChunkCodec.Decode(key.Owner, key.Item, ref reader));
+                LoadExtents(ChunkCodec.Decode(key.Owner, key.Item, ref reader), FindLoadedCloneCollection(key.Owner));
                 break;
             case IndexRecordKind.Omap:
                 ulong uid = reader.ReadVarUInt();
@@ -430,8 +450,26 @@ internal sealed class StoreCatalog
         }
     }
 
-    private void LoadExtents(Chunk chunk)
+    /// <returns>Null if the onode is not a clone.</returns>
+    private Collection? FindLoadedCloneCollection(ulong uid)
     {
+        while (_loadedClones.TryPeek(out var clone) && clone.Uid <= uid)
+        {
+            if (clone.Uid == uid)
+            {
+                return clone.Collection;
+            }
+
+            _loadedClones.Dequeue();
+        }
+
+        return null;
+    }
+
+    /// <param name="cloneOwner">The collection, if the chunk belongs to a clone.</param>
+    private void LoadExtents(Chunk chunk, Collection? cloneOwner)
+    {
+        cloneOwner?.CloneBytes += chunk.DataBytes;
         foreach (ref readonly Extent extent in chunk.Extents)
         {
             if (extent.IsStaged && !_staging.Contains(extent.Write))
@@ -440,6 +478,14 @@ internal sealed class StoreCatalog
             }
 
             _accounting.Add(chunk, extent);
+        }
+    }
+
+    private void UpdateCloneBytes(Onode changed, long dataBytesBefore)
+    {
+        if (changed.IsClone)
+        {
+            changed.Collection.CloneBytes += DataBytes - dataBytesBefore;
         }
     }
 

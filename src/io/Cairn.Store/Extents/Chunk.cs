@@ -20,6 +20,21 @@ internal sealed class Chunk(ulong uid, uint number)
 
     public bool IsEmpty => _count == 0;
 
+    /// <summary>The length of the extents that are not holes.</summary>
+    public long DataBytes
+    {
+        get
+        {
+            long bytes = 0;
+            foreach (ref readonly Extent extent in Extents)
+            {
+                bytes += extent.IsHole ? 0 : extent.Length;
+            }
+
+            return bytes;
+        }
+    }
+
     /// <summary>Whether the chunk differs from its index record, or has none yet. A first chunk is part of its onode's record.</summary>
     public bool IsDirty { get; set; }
 

@@ -47,6 +47,8 @@ internal sealed class StoreView(EngineContext engine)
     public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone) =>
         Query(pg, clone, onode => DataRangeLister.ListCloneOwnedRanges(engine.Catalog, onode), []);
 
+    public long GetCloneBytes(PgId pg) => Query(pg, static collection => collection.CloneBytes, 0);
+
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => Query(pg, id, onode => onode.GetXattr(name), null);
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id) =>
