@@ -19,6 +19,7 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
 {
     private readonly ILogger _logger;
     private readonly EntityIdentity _identity;
+    private readonly bool _ownsIdentity;
     private readonly OsdObjecter _objecter;
     private readonly ClientMetrics _metrics;
     private readonly Lock _lock = new();
@@ -40,7 +41,8 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
         }
 
         Config = options.LoadConfig();
-        _identity = options.LoadIdentity(Config);
+        _ownsIdentity = options.SharedIdentity is null;
+        _identity = options.SharedIdentity ?? options.LoadIdentity(Config);
         _logger = options.LoggerFactory.CreateLogger<CairnClient>();
         Monitors = new MonitorSession(Config, _identity, _logger);
         _objecter = new OsdObjecter(
@@ -135,7 +137,10 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
         _metrics.Dispose();
         await Monitors.DisposeAsync().NoContext();
         await _objecter.DisposeAsync().NoContext();
-        _identity.Dispose();
+        if (_ownsIdentity)
+        {
+            _identity.Dispose();
+        }
     }
 
     /// <inheritdoc/>

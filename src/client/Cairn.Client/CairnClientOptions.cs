@@ -73,6 +73,9 @@ public sealed record CairnClientOptions
 
     internal TimeProvider Time { get; init; } = TimeProvider.System;
 
+    /// <summary>The identity of the daemon that the client runs in. The daemon keeps ownership of it.</summary>
+    internal EntityIdentity? SharedIdentity { get; init; }
+
     /// <summary>Creates options that refer to a configuration file.</summary>
     /// <param name="configFile">The path of the file, such as <c>/etc/cairn/cairn.conf</c>.</param>
     /// <param name="entity">The client's entity name, such as <c>client.web</c>.</param>
@@ -86,6 +89,11 @@ public sealed record CairnClientOptions
     /// <param name="entity">The client's entity name, such as <c>client.web</c>.</param>
     /// <returns>The options. The file is read when a client is created from them.</returns>
     public static CairnClientOptions Discover(string entity) => FromFile(ConfigFileLocator.Find(), entity);
+
+    /// <summary>Creates options for a client that runs in a monitor.</summary>
+    /// <param name="address">The monitor's own address. Its configuration need not have <c>mon_host</c>.</param>
+    internal static CairnClientOptions ForMonitor(CairnConfig config, EntityIdentity identity, HostPort address) =>
+        new(config.WithCentralOptions([new("mon_host", address.ToString())])) { SharedIdentity = identity };
 
     /// <exception cref="CairnException">The file or a required option is missing.</exception>
     internal CairnConfig LoadConfig()

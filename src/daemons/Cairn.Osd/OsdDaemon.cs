@@ -198,19 +198,20 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     /// <summary>
     /// Returns the reason why a peer's certificate is rejected, or null if it is accepted. Clients are restricted by their capabilities
-    /// instead. Monitors have no reason to connect to an OSD.
+    /// instead. Monitors connect like clients, to back up the volume catalog.
     /// </summary>
     public string? GetRefusalReason(Credential peer) => peer.Name.Type switch
     {
         EntityType.Client => null,
-        EntityType.Monitor => $"{peer.Name} is not allowed to connect: OSDs accept only clients and other OSDs",
-        _ => _maps.IsEmpty
-            ? $"osd.{_options.Id.Value} cannot verify {peer.Name}: it has not received a map yet"
-            : CertificateValidator.GetRefusalReason(peer, _maps.Newest),
+        _ when _maps.IsEmpty => $"osd.{_options.Id.Value} cannot verify {peer.Name}: it has not received a map yet",
+        EntityType.Monitor when _maps.Newest.Monitors.FindMember(peer.Name.Id) is null => $"{peer.Name} is not a monitor in this cluster",
+        _ => CertificateValidator.GetRefusalReason(peer, _maps.Newest),
     };
 
     /// <summary>Returns the reason why all gRPC calls from this peer are rejected, or null if they are not.</summary>
-    public string? GetRpcRefusalReason(Credential peer) => GetRefusalReason(peer) ?? peer.GetRevocationReason(NewestMap);
+    public string? GetRpcRefusalReason(Credential peer) => peer.Name.Type == EntityType.Monitor
+        ? $"{peer.Name} is not allowed to make this call: it is for clients and OSDs"
+        : GetRefusalReason(peer) ?? peer.GetRevocationReason(NewestMap);
 
     /// <summary>Whether the entity is allowed to make any request to this OSD, according to the newest local map.</summary>
     public bool HasAnyAccess(Credential entity) =>

@@ -123,6 +123,7 @@ public sealed class DurabilityTests
         Assert.Equal(("a=text b=text", ""), (cluster.GetContent(1), cluster.GetContent(2)));
         Assert.Contains("recovery_toofull", cluster.Primary.LastStats!.State);
         Assert.Equal(OpStatus.NoSpace, cluster.Write("a", "more").Status);
+        Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", new TruncateOp(1)).Status);
 
         cluster.MessageFilter = static (_, _, _) => true;
         ulong removal = cluster.Submit("a", new RemoveOp());
@@ -152,6 +153,67 @@ public sealed class DurabilityTests
         Assert.Equal(OpStatus.Ok, cluster.Execute("a", SetOmap(10, isForReclaim: true)).Status);
         Assert.Equal(OpStatus.Ok, cluster.Execute("a", new OmapRemoveKeysOp(["k"])).Status);
     }
+
+    [Theory]
+    [InlineData(OpStatus.QuotaExceeded)]
+    [InlineData(OpStatus.NoSpace)]
+    public void An_object_can_shrink_but_not_grow_without_space(OpStatus full)
+    {
+        var cluster = new TestCluster(3, 0, 1, 2);
+        cluster.Run();
+        cluster.Write("a", new string('x', 20_000));
+        if (full == OpStatus.NoSpace)
+        {
+            cluster.Osds[1].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Full));
+        }
+        else
+        {
+            ExceedQuota(cluster);
+        }
+
+        cluster.Run();
+        Assert.Equal(full, cluster.Execute("a", new TruncateOp(20_001)).Status);
+        Assert.Equal(full, cluster.Execute("a", new TruncateOp(5), new AppendOp(new byte[1])).Status);
+        Assert.Equal(full, cluster.Execute("b", new WriteFullOp(default)).Status);
+        Assert.Equal(full, cluster.Execute("b", new OmapSetOp([]) { IsForReclaim = true }, new TruncateOp(9)).Status);
+        Assert.Equal(full == OpStatus.NoSpace ? full : OpStatus.Ok, cluster.Execute("a", new ZeroOp(100, 512)).Status);
+        Assert.Equal(OpStatus.Ok, cluster.Execute("b", new TruncateOp(9)).Status);
+        Assert.Equal(OpStatus.Ok, cluster.Execute("a", new ZeroOp(4096, 4096)).Status);
+        Assert.Equal(OpStatus.Ok, cluster.Execute("a", new ZeroOp(19_990, 512)).Status);
+        Assert.Equal(OpStatus.Ok, cluster.Execute("a", new TruncateOp(2)).Status);
+        Assert.Equal("a=xx", cluster.GetContent(1));
+        Assert.Equal(OpStatus.Ok, cluster.Execute("a", new WriteFullOp(default)).Status);
+        Assert.Equal(OpStatus.Ok, cluster.Execute("a", new RemoveOp()).Status);
+
+        cluster.Client = new Maps.Auth.ClientPermissions("mon.a");
+        Assert.Equal(full == OpStatus.NoSpace ? full : OpStatus.Ok, cluster.Write("volumes", "catalog").Status);
+    }
+
+    [Theory]
+    [InlineData(5, OpStatus.Ok)]
+    [InlineData(9, OpStatus.QuotaExceeded)]
+    public void Over_the_quota_a_truncation_is_judged_by_the_size_of_the_recovered_object(ulong size, OpStatus expected)
+    {
+        var cluster = new TestCluster(3, 0, 1, 2);
+        cluster.Run();
+        cluster.Write("a", "old");
+        cluster.Down(0, 1, 2);
+        cluster.Run();
+        cluster.Write("a", "new text");
+        ExceedQuota(cluster);
+        cluster.MessageFilter = static (_, _, message) => message is not Pull;
+        cluster.Up(0, 0, 1, 2);
+        cluster.Run();
+        ulong truncation = cluster.Submit("a", new TruncateOp(size));
+        cluster.Run();
+        Assert.Null(cluster.FindReply(truncation));
+        cluster.MessageFilter = static (_, _, _) => true;
+        cluster.RunFor(30 * cluster.Options.ResendMs);
+        Assert.Equal(expected, cluster.FindReply(truncation)!.Status);
+    }
+
+    private static void ExceedQuota(TestCluster cluster) => cluster.AdvanceMap(
+        null, static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { Flags = PoolFlags.Full, QuotaMaxBytes = 1 }) });
 
     [Fact]
     public void A_rejected_write_is_rejected_again_when_it_is_resent()

@@ -23,6 +23,8 @@ public sealed class ClientPermissions(string entity, uint generation = 0)
     /// </summary>
     public uint EntityHash { get; } = Math.Max(1, Crc32C.Compute(Encoding.UTF8.GetBytes(entity)));
 
+    public bool IsMonitor { get; } = entity.StartsWith("mon.", StringComparison.Ordinal);
+
     private bool IsClient { get; } = entity.StartsWith("client.", StringComparison.Ordinal);
 
     public OsdCaps GetCaps(OsdMap map) => GetCacheEntry(map).Caps;

@@ -279,7 +279,7 @@ internal sealed class ClientOpDispatcher
 
         if (_pg.Missing.Contains(id) || (op.IsWrite && !_coordinator.CanWrite(id)))
         {
-            if (op.IsWrite && _writes.GetFullStatus(op.Op) is not null)
+            if (op.IsWrite && _writes.GetFullStatus(op, id) is not null)
             {
                 // The write will be rejected, so the object need not be recovered first, especially not to a full OSD.
                 return _writes.TryWrite(op, id, lockState, null);

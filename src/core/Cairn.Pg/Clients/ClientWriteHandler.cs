@@ -24,6 +24,9 @@ internal sealed class ClientWriteHandler(
     OpReplySender replies,
     ObjectDataFetcher fetcher)
 {
+    /// <summary>A smaller hole frees no block, and splits an extent, which takes space in the store's index.</summary>
+    private const ulong MinReclaimBytes = 4096;
+
     /// <returns>False if the operation must wait.</returns>
     public bool TryWrite(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
@@ -47,12 +50,12 @@ internal sealed class ClientWriteHandler(
             return true;
         }
 
-        if (GetFullStatus(op.Op) is { } full)
+        if (GetFullStatus(op, id) is { } full)
         {
             Reject(
                 op, id, lockState, full,
                 full == OpStatus.QuotaExceeded
-                    ? "remove objects, or raise quota_max_bytes or quota_max_objects with 'cairn pool set'"
+                    ? "remove objects or snapshots, or raise quota_max_bytes or quota_max_objects with 'cairn pool set'"
                     : "the cluster, the pool or an OSD is full; deletes are still allowed");
             return true;
         }
@@ -134,16 +137,52 @@ internal sealed class ClientWriteHandler(
     }
 
     /// <returns>The status to reject the write with, or null if it is not prevented by a full OSD, pool or cluster.</returns>
-    public OpStatus? GetFullStatus(OsdOp op)
+    public OpStatus? GetFullStatus(WaitingOp op, ObjectId id)
     {
-        bool poolFull = pg.Pool.Flags.HasFlag(PoolFlags.Full);
+        // The monitors back up the volume catalog to the pool, and a client must not prevent that by exhausting the quota.
+        bool poolFull = pg.Pool.Flags.HasFlag(PoolFlags.Full) && !op.Client.IsMonitor;
         bool isOsdFull = pg.Fullness == StoreFullness.Full || writeReplicator.IsReplicaFull;
         if ((!poolFull && !isOsdFull && !pg.Map.Flags.HasFlag(OsdMapFlags.Full))
-            || op.Steps.All(static s => (s.Traits & (StepTraits.FreesSpace | StepTraits.EnablesReclaim)) != 0 || !s.IsWrite))
+            || NeedsNoSpace(op.Op.Steps, id, isOsdFull))
         {
             return null;
         }
 
         return poolFull && (pg.Pool.QuotaMaxBytes > 0 || pg.Pool.QuotaMaxObjects > 0) ? OpStatus.QuotaExceeded : OpStatus.NoSpace;
+    }
+
+    private bool NeedsNoSpace(IReadOnlyList<ObjectOp> steps, ObjectId id, bool isOsdFull) =>
+        steps.All(s => !s.IsWrite || (s.Traits & (StepTraits.FreesSpace | StepTraits.EnablesReclaim)) != 0
+            || IsShrink(s, steps, id, isOsdFull));
+
+    /// <summary>Whether the step can only remove data from the object.</summary>
+    private bool IsShrink(ObjectOp step, IReadOnlyList<ObjectOp> steps, ObjectId id, bool isOsdFull)
+    {
+        if (step is not (TruncateOp or ZeroOp or WriteFullOp { Data.IsEmpty: true }))
+        {
+            return false;
+        }
+
+        if (isOsdFull && (pg.Missing.Contains(id) || pg.Replicas.Any(o => pg.Peers[o].Missing?.Contains(id) == true)))
+        {
+            return false; // The step might wait for a recovery that needs space.
+        }
+
+        if (pg.Missing.Contains(id))
+        {
+            return true; // The size is not known yet. The operation waits for the object, and is then checked again.
+        }
+
+        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || stat.IsWhiteout)
+        {
+            return step is not WriteFullOp && !steps.Any(static s => s is OmapSetOp); // Nothing may create the object.
+        }
+
+        return step switch
+        {
+            TruncateOp truncate => truncate.Size <= stat.Size,
+            ZeroOp zero => !isOsdFull || zero.Length >= MinReclaimBytes || zero.Offset + zero.Length >= stat.Size,
+            _ => true,
+        };
     }
 }

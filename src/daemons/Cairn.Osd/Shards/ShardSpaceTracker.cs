@@ -1,3 +1,4 @@
+using Cairn.Objects.Transactions;
 using Cairn.Pg;
 using Cairn.Pg.Hosting;
 using Cairn.Pg.Inputs;
@@ -54,7 +55,8 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
             return false;
         }
 
-        if (!services.Space.HasSpaceFor(work.Data.Length + PerWriteOverheadBytes, isLogged: work.Message is RepOp))
+        if (!services.Space.HasSpaceFor(work.Data.Length + PerWriteOverheadBytes, isLogged: work.Message is RepOp)
+            && AddsData(work.Message))
         {
             return true; // The message will be resent repeatedly, and must not be charged each time.
         }
@@ -62,4 +64,11 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
         AccountForWrite(work.Data.Length);
         return false;
     }
+
+    /// <summary>
+    /// Snapshot trimming, truncation and the removal of an object that has clones are logged as modifications, but free space. The store
+    /// accepts them when it is full.
+    /// </summary>
+    internal static bool AddsData(PgMessage message) =>
+        message is not RepOp write || write.Transaction.Ops.Any(static op => op is WriteData or SetOmap or SetXattr);
 }

@@ -74,6 +74,9 @@ public sealed class MonitorSession : IAsyncDisposable
     /// <summary>A client for each monitor, for queries that a monitor can answer only about itself.</summary>
     public IEnumerable<MonitorService.MonitorServiceClient> Clients => _ring.All.Select(static m => m.Client);
 
+    /// <summary>A monitor renews its own certificate, and applies maps to its identity before any session receives them.</summary>
+    private bool MaintainsIdentity => _identity.Name.Type != EntityType.Monitor;
+
     /// <summary>
     /// Subscribes to maps, starting from <paramref name="knownMap"/> or, if that is null, from the newest map, until the session is
     /// disposed. Call it once per session.
@@ -87,7 +90,7 @@ public sealed class MonitorSession : IAsyncDisposable
         Invariant.Require(_subscription.IsCompleted && Fault is null, "a session can have only one subscription");
         UpdateMonitorsAndTrustedCas(knownMap);
         _hasTriedRenewal = true; // From now on, renewal runs in the background and calls do not wait for it.
-        _renewals = Task.Run(() => _renewer.RunAsync(_stopping.Token));
+        _renewals = MaintainsIdentity ? Task.Run(() => _renewer.RunAsync(_stopping.Token)) : Task.CompletedTask;
         _subscription = Task.Run(() => RunSubscriptionAsync(knownMap, sink, isOsd));
     }
 
@@ -263,7 +266,7 @@ public sealed class MonitorSession : IAsyncDisposable
     private void UpdateMonitorsAndTrustedCas(OsdMap? map)
     {
         _ring.Update(map?.Monitors ?? MonitorMap.None);
-        if (map is not null)
+        if (map is not null && MaintainsIdentity)
         {
             _identity.ApplyMap(map);
         }

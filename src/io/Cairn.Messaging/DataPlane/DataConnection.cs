@@ -61,9 +61,9 @@ public sealed class DataConnection : IFrameSink, ILoopWorkItem
         Credential = handshake.Peer;
         Remote = remote;
         // Only clients are paused. Two OSDs that both stopped reading would deadlock.
-        _pausesForSlowReader = isAccepted && Peer.Type == EntityType.Client;
+        _pausesForSlowReader = isAccepted && !Peer.IsOsd;
         // A client limits its own in-flight data. Closing its connection would only make it resend everything.
-        _maxQueuedBytes = options.Identity.Name.Type == EntityType.Client ? long.MaxValue : options.HardMaxSendQueueBytes;
+        _maxQueuedBytes = options.Identity.Name.IsOsd ? options.HardMaxSendQueueBytes : long.MaxValue;
     }
 
     /// <summary>The peer's name, as authenticated by its certificate.</summary>

@@ -1,4 +1,3 @@
-using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Linux;
 using Cairn.Security;
@@ -27,7 +26,7 @@ public sealed record DataPlaneOptions
     /// How long a peer may go without accepting any data. An OSD whose budget is exhausted stops reading a client's requests, which the
     /// client cannot distinguish from a dead peer. A client therefore waits longer and relies on the map to learn which OSDs are down.
     /// </summary>
-    internal TimeSpan SendTimeout => Identity.Name.Type == EntityType.Client ? 6 * UserTimeout : UserTimeout;
+    internal TimeSpan SendTimeout => Identity.Name.IsOsd ? UserTimeout : 6 * UserTimeout;
 
     public TimeSpan KeepAliveIdle { get; init; } = TimeSpan.FromSeconds(15);
 
