@@ -30,7 +30,7 @@ public sealed class BadInputTests
     [Fact]
     public async Task Invalid_requests_are_rejected_with_the_reason()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "osd_max_object_size=8MiB");
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "osd_max_object_size=32MiB");
         await cluster.CreatePoolAsync("data");
         string file = Path.GetTempFileName();
         try

@@ -1,3 +1,4 @@
+using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
@@ -10,25 +11,28 @@ public sealed class ConfigTests
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CreatePoolAsync("data");
-        string file = Path.Combine(cluster.DataDirectory, "file");
-        await File.WriteAllBytesAsync(file, new byte[20_000]);
-        await cluster.CairnAsync("put", "-p", "data", file, "before");
+        await using CairnClient client = await cluster.ConnectAsync();
+        PoolContext pool = await client.OpenPoolAsync("data");
+        byte[] data = new byte[(32 << 20) + 1];
+        await pool.WriteFullAsync("before", data);
 
-        await cluster.CairnAsync("config", "set", "osd", "osd_max_write_size", "10000");
+        ProcessResult tooLow = await cluster.TryCairnAsync("config", "set", "osd", "osd_max_write_size", "1MiB");
+        ErrorAssert.Printed(ErrorCode.OptionInvalid, tooLow.Error, "32MiB");
+        await cluster.CairnAsync("config", "set", "osd", "osd_max_write_size", "32MiB");
         await cluster.CairnAsync("config", "set", "osd", "osd_mclock_scheduler_background_recovery_lim", "0.5");
         await cluster.CairnAsync("config", "set", "global", "log_level", "debug");
         await cluster.CairnAsync("config", "set", "osd.1", "osd_memory_target", "700MiB");
         foreach (string osd in (string[])["osd.0", "osd.1", "osd.2"])
         {
             await WaitForOptionAsync(cluster, osd, "log_level", "debug", "monitors", "-");
-            await WaitForOptionAsync(cluster, osd, "osd_max_write_size", "10000", "monitors", "-");
+            await WaitForOptionAsync(cluster, osd, "osd_max_write_size", "32MiB", "monitors", "-");
         }
 
         await WaitForOptionAsync(cluster, "mon.a", "log_level", "debug", "monitors", "-");
         await WaitForOptionAsync(cluster, "osd.1", "osd_memory_target", "512MiB", "default", "700MiB");
-        ProcessResult refused = await cluster.TryCairnAsync("put", "-p", "data", file, "after");
-        Assert.Equal(1, refused.ExitCode);
-        Assert.Contains("osd_max_write_size", refused.Error, StringComparison.Ordinal);
+        CairnException refused = await Assert.ThrowsAsync<CairnException>(() => pool.WriteFullAsync("after", data));
+        Assert.Contains("osd_max_write_size", refused.Message, StringComparison.Ordinal);
+        await pool.WriteFullAsync("after", data.AsMemory(1));
 
         ProcessResult tooLate = await cluster.TryCairnAsync("config", "set", "mon", "mon_election_timeout", "1s");
         ErrorAssert.Printed(ErrorCode.OptionMisplaced, tooLate.Error, "mon_election_timeout");
@@ -41,7 +45,7 @@ public sealed class ConfigTests
         await WaitForOptionAsync(cluster, "osd.2", "osd_max_write_size", "90MiB", "default", "-");
         await WaitForOptionAsync(cluster, "osd.1", "osd_max_write_size", "90MiB", "default", "-");
         await WaitForOptionAsync(cluster, "osd.0", "osd_max_write_size", "90MiB", "default", "-");
-        await cluster.CairnAsync("put", "-p", "data", file, "after");
+        await pool.WriteFullAsync("after", data);
 
         // A closed link is logged only at debug level.
         await cluster.DevAsync("kill", "osd.2");

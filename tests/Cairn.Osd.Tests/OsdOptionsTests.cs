@@ -1,3 +1,4 @@
+using Cairn.Configuration;
 using Cairn.Hosting.Options;
 using Cairn.Pg;
 
@@ -24,10 +25,25 @@ public sealed class OsdOptionsTests
     public void Client_limits_come_from_the_configuration()
     {
         OsdOptions options = CreateOptions(
-            ("osd_max_object_size", "1MiB"), ("osd_max_write_size", "64KiB"), ("osd_max_object_name_len", "100"));
+            ("osd_max_object_size", "40MiB"), ("osd_max_write_size", "33MiB"), ("osd_max_object_name_len", "100"));
         Assert.Equal(
-            (1ul << 20, 64 << 10, 100),
+            (40ul << 20, 33 << 20, 100),
             (options.Pg.Limits.MaxObjectBytes, options.Pg.Limits.MaxOperationBytes, options.Pg.Limits.MaxNameBytes));
+    }
+
+    [Theory]
+    [InlineData("osd_max_object_size")]
+    [InlineData("osd_max_write_size")]
+    public void A_limit_that_would_break_volumes_cannot_be_set_and_is_raised_if_it_already_was(string name)
+    {
+        Assert.Throws<FormatException>(() => OptionValueParser.Validate(KnownOptions.Find(name)!, "31MiB"));
+        Assert.Throws<ConfigException>(() => CreateOptions((name, "100")));
+
+        CairnConfig local = KnownOptions.LoadConfig(null, "osd.0", [new(name, "4096")]);
+        CairnConfig central = new EffectiveConfig(local).WithStartupOptions([new(name, "1MiB")]).Config;
+        Assert.Equal((32 << 20, 32 << 20), (local.GetBytes(name), central.GetBytes(name)));
+        Assert.Equal([$"{name} = 1MiB (monitors) is below the minimum; using 32MiB"], central.DescribeRaisedValues());
+        Assert.Empty(local.WithCentralOptions([new(name, "32M")]).DescribeRaisedValues());
     }
 
     private static OsdOptions CreateOptions(params (string Name, string Value)[] set) => OsdOptions.From(

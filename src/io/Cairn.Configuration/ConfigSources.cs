@@ -141,7 +141,8 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
             ?? throw new ConfigException(ErrorCode.OptionUnknown, $"{where}: unknown option '{name}'{FormatSuggestion(name)}");
         try
         {
-            OptionValueParser.Validate(option, ExpandMetavariables(value, path, entity));
+            string expanded = ExpandMetavariables(value, path, entity);
+            OptionValueParser.Validate(option, option.RaiseToMin(expanded));
             return option;
         }
         catch (FormatException e)

@@ -139,7 +139,7 @@ public static class OptionValueParser
     }
 
     /// <summary>Formats a limit as it would be written in the configuration file, in the largest unit that divides it.</summary>
-    private static string FormatLimit(OptionKind kind, double value)
+    internal static string FormatLimit(OptionKind kind, double value)
     {
         (string Name, double Size)[] units = kind switch
         {

@@ -13,7 +13,7 @@ namespace Cairn.Cluster.Tests.Tools;
 /// </summary>
 public sealed class ObjectToolsFixture : IAsyncLifetime
 {
-    public const int OperationBytesMax = 12 << 20;
+    public const int OperationBytesMax = 32 << 20;
 
     private const string PoolName = "data";
 

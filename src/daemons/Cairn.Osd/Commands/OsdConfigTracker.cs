@@ -40,7 +40,7 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
                 GetConfigReply reply = await fetch;
                 _options = _options.WithStartupOptions(ToKeyValuePairs(reply));
                 _digest = reply.Digest;
-                WarnAboutUnknownOptions();
+                WarnAboutOptions();
                 return;
             }
             catch (MonitorException e) when (e.Status is StatusCode.Unavailable or StatusCode.PermissionDenied)
@@ -76,7 +76,7 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
             GetConfigReply reply = await FetchAsync(stopping);
             _digest = reply.Digest;
             _options = _options.WithUpdatedOptions(ToKeyValuePairs(reply));
-            WarnAboutUnknownOptions();
+            WarnAboutOptions();
             logger.OptionsApplied(string.Join(", ", reply.Options.Select(static o => $"{o.Name} = {o.Value}")));
             return true;
         }
@@ -93,11 +93,16 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
         }
     }
 
-    private void WarnAboutUnknownOptions()
+    private void WarnAboutOptions()
     {
         foreach (string name in _options.UnknownOptions)
         {
             logger.OptionUnknown(name);
+        }
+
+        foreach (string description in _options.Config.DescribeRaisedValues())
+        {
+            logger.OptionRaised(description);
         }
     }
 

@@ -51,14 +51,20 @@ public static partial class KnownOptions
         {
             Min = 0.1, Max = 10,
         },
-        new("osd_max_object_size", OptionKind.Bytes, "128MiB", "Maximum size of an object.") { Min = 4096, Max = 1L << 32 },
+        new("osd_max_object_size", OptionKind.Bytes, "128MiB",
+            "Maximum size of an object. The minimum is the largest object of a volume.")
+        {
+            Min = 32 << 20, FormerMin = 4096, Max = 1L << 32,
+        },
         new("osd_max_object_name_len", OptionKind.Number, "2048", "Maximum name length for new objects, in UTF-8 bytes.")
         {
             Min = 64, Max = 2048,
         },
         new("osd_max_write_size", OptionKind.Bytes, "90MiB",
-            "Maximum amount of data that a client may write in a single operation.") { Min = 4096,
-            Max = 90L << 20 },
+            "Maximum amount of data that a client may write in a single operation. The minimum is the largest object of a volume.")
+        {
+            Min = 32 << 20, FormerMin = 4096, Max = 90L << 20,
+        },
     ];
 
     private static IEnumerable<ConfigOption> DefineOsdRecoveryAndScrubOptions() =>
