@@ -41,11 +41,41 @@ public sealed class StoreSpacePolicyTests
         Assert.All(seen.Skip(1), fullness => Assert.Equal(beyond, fullness));
     }
 
+    [Theory]
+    [InlineData(750L << 20, 0.95)]
+    [InlineData(750L << 20, 0.99)]
+    [InlineData(750L << 20, 0.5)]
+    [InlineData(Total, 0.95)]
+    public void A_store_of_any_size_reaches_each_state_at_the_reported_ratio(long total, double fullRatio)
+    {
+        IObjectStore store = DispatchProxy.Create<IObjectStore, UsageStub>();
+        var stub = (UsageStub)(object)store;
+        stub.Capacity = total;
+        SharedMapCache maps = new();
+        OsdMap map = new() { Fsid = Guid.Empty, Crush = CrushMap.CreateDefault(), Epoch = new Epoch(1) };
+        maps.Initialize([map with { FullRatio = fullRatio, BackfillfullRatio = fullRatio - 0.05 }]);
+        StoreSpacePolicy space = new(store, maps, TimeProvider.System, NullLogger.Instance);
+        foreach (StoreFullness state in (StoreFullness[])[StoreFullness.BackfillFull, StoreFullness.Full])
+        {
+            while (space.Fullness < state)
+            {
+                stub.Used += total / 10_000;
+            }
+
+            Assert.Equal(state == StoreFullness.Full ? fullRatio : fullRatio - 0.05, space.Usage.UsedRatio, tolerance: 0.001);
+        }
+
+        Assert.True(space.HasSpaceFor(150 << 20, isLogged: true)); // The headroom is still free.
+    }
+
     public class UsageStub : DispatchProxy
     {
+        public long Capacity { get; set; } = Total;
+
         public long Used { get; set; }
 
         protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) =>
-            targetMethod!.Name == "get_Usage" ? new StoreUsage(Total, Used, Used, 1) : throw new NotSupportedException(targetMethod.Name);
+            targetMethod!.Name == "get_Usage" ? new StoreUsage(Capacity, Used, Used, 1)
+                : throw new NotSupportedException(targetMethod.Name);
     }
 }

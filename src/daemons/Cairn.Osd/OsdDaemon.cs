@@ -421,7 +421,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             _rejectionLog.Record(shortage);
         }
 
-        StoreUsage usage = _store.Usage;
+        StoreUsage usage = _space.Usage;
         var stat = new OsdStat
         {
             Osd = _options.Id.Value,
@@ -460,7 +460,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     {
         string name = $"osd.{_options.Id.Value}";
         MetricPage page = new OsdMetrics(name).BuildPage(
-            _store.Usage, [.. _shards.All.Select(static s => s.Stats)], [.. _shards.All.Select(static s => s.OpCounters)],
+            _space.Usage, [.. _shards.All.Select(static s => s.Stats)], [.. _shards.All.Select(static s => s.OpCounters)],
             _pgStats.Recovered);
         ProcessMetrics.AddTo(page, name);
         return MetricsReply.FromPages(page);

@@ -33,14 +33,21 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
 
     public bool IsFull => Fullness == StoreFullness.Full;
 
+    /// <summary>
+    /// The usage that the fullness ratios apply to, and that the OSD reports. On a small store, the headroom is larger than the space above
+    /// the full ratio. The capacity is then reduced, so that the store is full exactly at that ratio.
+    /// </summary>
+    public StoreUsage Usage => ExcludeHeadroom(store.Usage);
+
     public StoreFullness Fullness
     {
         get
         {
-            StoreUsage usage = store.Usage;
+            StoreUsage raw = store.Usage;
+            StoreUsage usage = ExcludeHeadroom(raw);
             OsdMap map = maps.Newest;
-            long headroom = GetHeadroom(usage);
-            double limit = Math.Min(usage.TotalBytes * map.FullRatio, usage.TotalBytes - headroom);
+            long headroom = GetHeadroom(raw);
+            double limit = usage.TotalBytes * map.FullRatio;
             // A full store stays full until there is space for more than the next write. Otherwise the state would flap, and all PGs would
             // have to be notified each time.
             bool full = usage.UsedBytes + Math.Min(PendingBytes, headroom) >= limit - (_wasFull ? headroom / 16 : 0);
@@ -100,6 +107,10 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
             Interlocked.Exchange(ref _previousWindowBytes, now - since < 2 * AccountingDelayMs ? recent : 0);
         }
     }
+
+    private StoreUsage ExcludeHeadroom(StoreUsage raw) => maps.IsEmpty
+        ? raw
+        : raw with { TotalBytes = (long)Math.Min(raw.TotalBytes, (raw.TotalBytes - GetHeadroom(raw)) / maps.Newest.FullRatio) };
 
     private static long GetHeadroom(StoreUsage usage) => Math.Min(HeadroomBytes, usage.TotalBytes / 4);
 }

@@ -21,6 +21,7 @@ internal sealed record OsdDfView(IReadOnlyList<OsdDfView.Row> Osds, ulong Capaci
         int Id,
         string Status,
         bool In,
+        bool Full,
         double CrushWeight,
         double Reweight,
         ulong CapacityBytes,
@@ -34,6 +35,7 @@ internal sealed record OsdDfView(IReadOnlyList<OsdDfView.Row> Osds, ulong Capaci
             o.Osd_,
             o.Up ? "up" : "down",
             o.In,
+            o.Up && o.Stat is { Full: true },
             o.CrushWeight,
             o.Reweight,
             o.Stat?.CapacityBytes ?? 0,
@@ -65,7 +67,7 @@ internal sealed record OsdDfView(IReadOnlyList<OsdDfView.Row> Osds, ulong Capaci
                 UnitFormatter.FormatNumber(100 * use),
                 UnitFormatter.FormatNumber(average > 0 ? use / average : 0),
                 row.Pgs.ToString(CultureInfo.InvariantCulture),
-                row.Status);
+                row.Full ? $"{row.Status}, full" : row.Status);
         }
 
         table.Write(output);

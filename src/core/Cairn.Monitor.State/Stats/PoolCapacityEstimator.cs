@@ -31,7 +31,7 @@ public static class PoolCapacityEstimator
             }
 
             double reserved = stat.CapacityBytes * (1 - map.FullRatio);
-            double available = Math.Max(stat.AvailableBytes - reserved, 0);
+            double available = stat.Full ? 0 : Math.Max(stat.AvailableBytes - reserved, 0);
             least = Math.Min(least, available * pgs.Count / share);
         }
 

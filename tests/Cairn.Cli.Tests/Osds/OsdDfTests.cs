@@ -1,0 +1,20 @@
+using Cairn.Cli.Osds;
+using Cairn.Maps.Stats;
+using Cairn.Messaging.Wire;
+
+namespace Cairn.Cli.Tests.Osds;
+
+public sealed class OsdDfTests
+{
+    /// <summary>An OSD stays full until it is clearly below the full ratio, so its utilization alone does not show the state.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_full_OSD_is_marked(bool isFull)
+    {
+        OsdStat stat = new() { CapacityBytes = 100, UsedBytes = 94, Full = isFull };
+        using StringWriter output = new();
+        OsdDfView.From(new DfReply { Osds = { new DfReply.Types.Osd { Up = true, In = true, Stat = stat } } }).Write(output);
+        Assert.Equal(isFull, output.ToString().Contains("up, full", StringComparison.Ordinal));
+    }
+}
