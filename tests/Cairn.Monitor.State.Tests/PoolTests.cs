@@ -18,6 +18,20 @@ public sealed class PoolTests
         Assert.Equal(before, world.Map.Epoch);
     }
 
+    [Theory]
+    [InlineData(".", FeatureGates.VolumeCatalog, false)]
+    [InlineData("..", FeatureGates.VolumeCatalog, false)]
+    [InlineData("...", FeatureGates.VolumeCatalog, true)]
+    [InlineData("..", FeatureGates.Operations, true)]
+    public void A_pool_cannot_be_named_like_the_current_or_parent_directory(string name, uint level, bool isAccepted)
+    {
+        World created = World.WithOsds(3, logFeatureLevel: level), renamed = World.WithOsds(3, logFeatureLevel: level);
+        renamed.CreatePool("p");
+        ChangeResult[] results =
+            [created.CreatePool(name), renamed.Command(new Command { PoolRename = new PoolRename { Name = "p", NewName = name } })];
+        Assert.All(results, result => Assert.Equal(isAccepted ? CommandStatus.Ok : CommandStatus.Invalid, result.Status));
+    }
+
     [Fact]
     public void An_OSD_that_is_down_or_out_still_counts_toward_placement_capacity()
     {

@@ -13,12 +13,12 @@ internal static class PoolCreateHandler
     public static ChangeResult Create(Draft draft, PoolCreate command)
     {
         OsdMap map = draft.Map;
-        if (!IsValidName(command.Name))
+        if (!IsValidName(command.Name, draft.FeatureLevel))
         {
             return ChangeResult.Invalid(
                 ErrorCode.InvalidName,
                 $"invalid pool name '{command.Name}': use 1 to {MaxNameLength} letters, digits, '.', '_' or '-', "
-                + "and do not start with '-'");
+                + "do not start with '-', and do not use '.' or '..' alone");
         }
 
         if (map.FindPool(command.Name) is not null)
@@ -75,8 +75,10 @@ internal static class PoolCreateHandler
         return ChangeResult.Ok($"created pool '{pool.Name}'") with { Pool = id };
     }
 
-    public static bool IsValidName(string name) =>
+    /// <remarks>A pool name becomes a path component, for example in the links to attached volumes.</remarks>
+    public static bool IsValidName(string name, uint featureLevel) =>
         name.Length is > 0 and <= MaxNameLength && name[0] != '-'
+            && (name is not ("." or "..") || featureLevel < FeatureGates.VolumeCatalog)
             && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-');
 
     public static CrushRule? FindRule(OsdMap map, string name) => name.Length == 0

@@ -53,7 +53,7 @@ internal static class PoolHandler
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Name}' does not exist");
         }
 
-        if (!PoolCreateHandler.IsValidName(command.NewName))
+        if (!PoolCreateHandler.IsValidName(command.NewName, draft.FeatureLevel))
         {
             return ChangeResult.Invalid(ErrorCode.InvalidName, $"invalid pool name '{command.NewName}'");
         }
