@@ -37,6 +37,16 @@ public sealed class HistoryLossDetectorTests
         Assert.False(HistoryLossDetector.IsUnknownMap(other, backup.Map!.Version));
     }
 
+    [Fact]
+    public void A_history_is_confirmed_by_more_than_half_of_the_OSDs_that_are_in()
+    {
+        RecordReport(_world.State, 0, _world.Map.Version);
+        RecordReport(_world.State, 1, _world.Map.Version);
+        Assert.False(_detector.IsConfirmedByMajority(_world.Map));
+        _world.Command(new Command { OsdOut = new OsdOut { Osds = { 3 } } });
+        Assert.True(_detector.IsConfirmedByMajority(_world.Map));
+    }
+
     /// <summary>The monitor discards its state in that case, so the evidence must be conclusive.</summary>
     [Fact]
     public void A_monitor_has_diverged_if_it_lacks_a_map_of_the_leader_that_OSDs_have()

@@ -143,7 +143,7 @@ public sealed class RandomCommandTests
         FieldType.Int32 => random.Next(4) > 0 ? random.Next(8) : Ints[random.Next(Ints.Length)],
         FieldType.Int64 => (long)random.Next(4),
         FieldType.UInt32 => (uint)Ints[random.Next(Ints.Length)],
-        FieldType.UInt64 => (ulong)Ints[random.Next(Ints.Length)],
+        FieldType.UInt64 or FieldType.Fixed64 => (ulong)Ints[random.Next(Ints.Length)],
         FieldType.Enum => random.Next(3),
         FieldType.Message => CreateRandomMessage(random, field.MessageType),
         _ => throw new NotSupportedException($"{field.FieldType}"),

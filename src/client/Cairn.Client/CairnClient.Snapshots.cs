@@ -1,5 +1,4 @@
 using Cairn.Client.Snapshots;
-using Cairn.Maps.Namespaces;
 using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
@@ -32,10 +31,10 @@ public sealed partial class CairnClient
         IReadOnlyList<PoolContext> namespaces,
         CancellationToken cancellationToken)
     {
-        NamespaceId[] ids = [.. namespaces.Select(static n => new NamespaceId(n.PoolId, n.Namespace)).Distinct()];
-        ArgumentOutOfRangeException.ThrowIfZero(ids.Length, nameof(namespaces));
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(ids.Length, PauseOp.MaxNamespaces, nameof(namespaces));
+        PoolContext[] distinct = [.. namespaces.DistinctBy(static n => (n.PoolId, n.Handle.Identity, n.Namespace))];
+        ArgumentOutOfRangeException.ThrowIfZero(distinct.Length, nameof(namespaces));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(distinct.Length, PauseOp.MaxNamespaces, nameof(namespaces));
         return PoolContext.ToSnapshotInfo(
-            await new SnapshotCoordinator(monitors, objecter, ids).CreateSnapshotAsync(cancellationToken).NoContext());
+            await new SnapshotCoordinator(monitors, objecter, distinct).CreateSnapshotAsync(cancellationToken).NoContext());
     }
 }

@@ -114,16 +114,16 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
     {
         ArgumentNullException.ThrowIfNull(name);
         await ConnectAsync(cancellationToken).NoContext();
-        Pool? pool = Map.FindPool(name);
-        if (pool is null)
+        OsdMap map = Map;
+        if (map.FindPool(name) is null)
         {
             await RefreshAsync(cancellationToken).NoContext();
-            pool = Map.FindPool(name);
+            map = Map;
         }
 
-        return pool is null
+        return map.FindPool(name) is not { } pool
             ? throw new PoolNotFoundException($"pool '{name}' does not exist")
-            : new PoolContext(_objecter, pool.Id, pool.Name, "", this);
+            : new PoolContext(_objecter, new PoolHandle(map, pool), "", this);
     }
 
     /// <inheritdoc/>

@@ -37,5 +37,5 @@ public sealed partial class PoolContext
     /// <summary>Whether the snapshot was created by the schedule, which will also remove it.</summary>
     internal bool IsScheduled(long snapshot) => Schedule?.SnapshotIds.Contains((ulong)snapshot) == true;
 
-    private SnapshotSchedule? Schedule => _objecter.Map!.SnapshotSchedules.GetValueOrDefault(new NamespaceId(PoolId, Namespace));
+    private SnapshotSchedule? Schedule => MapWithPool?.SnapshotSchedules.GetValueOrDefault(new NamespaceId(PoolId, Namespace));
 }

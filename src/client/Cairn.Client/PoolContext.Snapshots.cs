@@ -16,7 +16,12 @@ public sealed partial class PoolContext
     /// <summary>The snapshot that this context reads, or null for the current objects.</summary>
     public long? Snapshot => _snapshot == ObjectId.Head ? null : (long)_snapshot;
 
-    internal NamespaceName WireName => new() { Pool = PoolId, Namespace = Namespace };
+    internal NamespaceName WireName => new() { Pool = PoolId, PoolIdentity = _pool.Identity, Namespace = Namespace };
+
+    internal PoolHandle Handle => _pool;
+
+    /// <summary>The client's latest map, or null if this context's pool does not exist in it.</summary>
+    private OsdMap? MapWithPool => _objecter.Map is { } map && _pool.Find(map) is not null ? map : null;
 
     private IMonitorCommandClient Monitors =>
         _monitors ?? throw new InvalidOperationException("this context has no connection to the monitors");
@@ -30,7 +35,7 @@ public sealed partial class PoolContext
     public PoolContext AtSnapshot(long snapshot)
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(snapshot);
-        return new(_objecter, PoolId, PoolName, Namespace, _monitors, (ulong)snapshot);
+        return new(_objecter, _pool, Namespace, _monitors, (ulong)snapshot);
     }
 
     /// <summary>Creates a snapshot of the namespace. No data is copied, and operations pause for a few milliseconds.</summary>
@@ -42,7 +47,7 @@ public sealed partial class PoolContext
 
     /// <summary>Returns the existing snapshots according to this client's latest map, oldest first.</summary>
     /// <returns>The snapshots of this namespace.</returns>
-    public IReadOnlyList<SnapshotInfo> GetSnapshots() => [.. _objecter.Map!.GetSnapshots(PoolId, Namespace).All.Select(ToSnapshotInfo)];
+    public IReadOnlyList<SnapshotInfo> GetSnapshots() => [.. MapWithPool?.GetSnapshots(PoolId, Namespace).All.Select(ToSnapshotInfo) ?? []];
 
     /// <summary>Removes snapshots. The call returns promptly, and the OSDs free the unreferenced data in the background.</summary>
     /// <param name="snapshots">The snapshot numbers. Snapshots that have already been removed are ignored.</param>
@@ -115,8 +120,8 @@ public sealed partial class PoolContext
 
     /// <summary>Opens the default namespace of another pool by pool ID.</summary>
     /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
-    internal PoolContext OpenPool(long pool) => _objecter.Map!.Pools.GetValueOrDefault(pool) is { } found
-        ? new PoolContext(_objecter, pool, found.Name, "", _monitors)
+    internal PoolContext OpenPool(long pool) => _objecter.Map is { } map && map.Pools.GetValueOrDefault(pool) is { } found
+        ? new PoolContext(_objecter, new PoolHandle(map, found), "", _monitors)
         : throw new PoolNotFoundException($"pool {pool} no longer exists");
 
     internal static SnapshotInfo ToSnapshotInfo(Snapshot snapshot) =>

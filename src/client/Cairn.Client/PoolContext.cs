@@ -17,6 +17,7 @@ namespace Cairn.Client;
 public sealed partial class PoolContext
 {
     private readonly OsdObjecter _objecter;
+    private readonly PoolHandle _pool;
     private readonly Func<PendingOp, string> _describe;
     private readonly IMonitorCommandClient? _monitors;
     private readonly ulong _snapshot;
@@ -24,8 +25,7 @@ public sealed partial class PoolContext
     /// <param name="monitors">The connection to the monitors. If null, operations that need them are unavailable.</param>
     internal PoolContext(
         OsdObjecter objecter,
-        long poolId,
-        string poolName,
+        PoolHandle pool,
         string nspace,
         IMonitorCommandClient? monitors = null,
         ulong snapshot = ObjectId.Head)
@@ -33,18 +33,17 @@ public sealed partial class PoolContext
         _objecter = objecter;
         _monitors = monitors;
         _snapshot = snapshot;
-        PoolId = poolId;
-        PoolName = poolName;
+        _pool = pool;
         Namespace = nspace;
         _describe = op => DescribeObject(op.Object!.Name);
     }
 
     internal TimeProvider Time => _objecter.Time;
 
-    internal long PoolId { get; }
+    internal long PoolId => _pool.Id;
 
     /// <summary>The name of the pool at the time it was opened.</summary>
-    public string PoolName { get; }
+    public string PoolName => _pool.Name;
 
     /// <summary>The namespace, or an empty string for the default namespace.</summary>
     public string Namespace { get; }
@@ -55,7 +54,7 @@ public sealed partial class PoolContext
     public PoolContext WithNamespace(string nspace)
     {
         ArgumentNullException.ThrowIfNull(nspace);
-        return new(_objecter, PoolId, PoolName, nspace, _monitors, _snapshot);
+        return new(_objecter, _pool, nspace, _monitors, _snapshot);
     }
 
     /// <summary>Creates an empty object.</summary>
@@ -213,7 +212,8 @@ public sealed partial class PoolContext
             RequireReadOnly(steps);
         }
 
-        return _objecter.SubmitAsync(new ObjectId(PoolId, Namespace, name, _snapshot), steps, _describe, cancellationToken, startEpoch);
+        return _objecter.SubmitAsync(
+            _pool, new ObjectId(PoolId, Namespace, name, _snapshot), steps, _describe, cancellationToken, startEpoch);
     }
 
     private string DescribeObject(string name) =>

@@ -54,6 +54,8 @@ public sealed partial record OsdMap
         Flags = delta.HasFlags ? (OsdMapFlags)delta.Flags : Flags,
         Osds = ApplyOsdChanges(delta),
         Pools = Pools.RemoveRange(delta.RemovedPools).SetItems(delta.Pools.Select(p => KeyValuePair.Create(p.Id, PoolCodec.FromWire(p)))),
+        PoolIdentities = PoolIdentities.RemoveRange(delta.RemovedPools)
+            .SetItems(delta.PoolIdentities.Select(static p => KeyValuePair.Create(p.Pool, p.Identity))),
         MaxPoolId = delta.HasMaxPoolId ? delta.MaxPoolId : MaxPoolId,
         Crush = delta.HasCrush ? CrushCodec.Decode(delta.Crush) : Crush,
         PgTemp = ApplyPgOverrides(PgTemp, delta.PgTemp, PoolCodec.DecodeOsds),

@@ -25,7 +25,13 @@ public sealed partial record OsdMap
 
     public ImmutableSortedDictionary<long, Pool> Pools { get; init; } = ImmutableSortedDictionary<long, Pool>.Empty;
 
-    /// <summary>The highest pool ID ever assigned. IDs are never reused.</summary>
+    /// <summary>
+    /// The random identity of each pool that has one. Unlike an ID, it is not assigned again by monitors that were restored from a backup.
+    /// </summary>
+    /// <remarks>It is not part of <see cref="Pool"/>, because older releases verify a CRC over their own encoding of the pools.</remarks>
+    public ImmutableSortedDictionary<long, ulong> PoolIdentities { get; init; } = ImmutableSortedDictionary<long, ulong>.Empty;
+
+    /// <summary>The highest pool ID ever assigned. IDs are never reused within one map history.</summary>
     public long MaxPoolId { get; init; }
 
     public required CrushMap Crush { get; init; }
@@ -75,4 +81,10 @@ public sealed partial record OsdMap
     public uint GetNextCertGeneration(string entity) => Math.Max(Epoch.Value, Revocations.Generations.GetValueOrDefault(entity));
 
     public Pool? FindPool(string name) => Pools.Values.FirstOrDefault(p => p.Name == name);
+
+    /// <summary>Returns the pool with this ID, unless it has another identity.</summary>
+    public Pool? FindPool(long id, ulong identity) => GetPoolIdentity(id) == identity ? Pools.GetValueOrDefault(id) : null;
+
+    /// <summary>Returns a pool's entry in <see cref="PoolIdentities"/>, or 0 if it has none.</summary>
+    public ulong GetPoolIdentity(long pool) => PoolIdentities.GetValueOrDefault(pool);
 }

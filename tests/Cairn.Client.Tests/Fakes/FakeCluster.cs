@@ -14,6 +14,7 @@ namespace Cairn.Client.Tests.Fakes;
 internal sealed partial class FakeCluster : IAsyncDisposable
 {
     public const long PoolId = 1;
+    public const ulong PoolIdentity = 0xfeed;
     private readonly TestCluster _identities = new();
 
     public FakeCluster(
@@ -24,8 +25,8 @@ internal sealed partial class FakeCluster : IAsyncDisposable
             options ?? new ObjecterOptions(),
             new DataConnector(OptionsOf(EntityName.Client("admin"), clientMode ?? mode)),
             NullLogger.Instance);
-        Pool = new PoolContext(Objecter, PoolId, "data", "", this);
         Map = CreateInitialMap();
+        Pool = new PoolContext(Objecter, new PoolHandle(Map, Map.Pools[PoolId]), "", this);
         Publish(Map);
     }
 
@@ -110,6 +111,7 @@ internal sealed partial class FakeCluster : IAsyncDisposable
                 Uuid = Guid.NewGuid(), Up = true, New = false, Weight = OsdState.FullWeight, UpFrom = new Epoch(5),
                 DataAddress = osd.Address.ToString(),
             })],
+            PoolIdentities = ImmutableSortedDictionary<long, ulong>.Empty.Add(PoolId, PoolIdentity),
             Pools = ImmutableSortedDictionary<long, Pool>.Empty.Add(PoolId, new Pool
             {
                 Id = PoolId, Name = "data", Size = Math.Min(2, Osds.Length), MinSize = 1, PgNum = 16, PgpNum = 16,

@@ -261,6 +261,31 @@ public class OsdObjecterTests
     }
 
     [Fact]
+    public async Task Requests_and_contexts_never_reach_a_pool_of_another_history_that_has_the_same_ID()
+    {
+        await using FakeCluster cluster = new(1);
+        ulong sentIdentity = 0;
+        cluster.Osds[0].ChooseAction = op =>
+        {
+            sentIdentity = op.PoolIdentity;
+            return FakeOsdAction.Ignore;
+        };
+        Task write = cluster.Pool.WriteFullAsync("o", new byte[] { 1 });
+        await cluster.Osds[0].WaitForRequestsAsync(1).WaitAsync(WaitTimeout);
+        Assert.Equal(FakeCluster.PoolIdentity, sentIdentity);
+
+        cluster.Osds[0].ChooseAction = _ => FakeOsdAction.Reply;
+        cluster.Objecter.OnMapHistoryReset();
+        cluster.Publish(cluster.Map with { PoolIdentities = cluster.Map.PoolIdentities.SetItem(FakeCluster.PoolId, 7) });
+        await Assert.ThrowsAsync<PoolNotFoundException>(() => write.WaitAsync(WaitTimeout));
+        PoolContext copy = cluster.Pool.WithNamespace("n");
+        await Assert.ThrowsAsync<PoolNotFoundException>(() => copy.AtSnapshot(1).ReadAsync("o").WaitAsync(WaitTimeout));
+        await Assert.ThrowsAsync<PoolNotFoundException>(() => copy.FindObjectsAsync(["o"], default).WaitAsync(WaitTimeout));
+        await Assert.ThrowsAsync<PoolNotFoundException>(() => copy.CreateSnapshotAsync().WaitAsync(WaitTimeout));
+        Assert.Equal(1, cluster.Osds[0].Received);
+    }
+
+    [Fact]
     public async Task Removing_a_pool_fails_its_pending_requests()
     {
         await using FakeCluster cluster = new(1);

@@ -9,6 +9,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.History;
 using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
 using Google.Protobuf;
@@ -76,6 +77,9 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     /// </summary>
     public string? HistoryLoss { get; set; }
 
+    /// <summary>The map that OSDs have reported to it as the leader, and whether most OSDs follow it.</summary>
+    public (OsdMap? Map, bool IsMajority) Confirmed { get; set; }
+
     /// <summary>The PG statistics that it reports.</summary>
     public List<PgStat> Pgs { get; } = [];
 
@@ -94,7 +98,7 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     }
 
     public override Task<ProbeReply> Probe(ProbeRequest request, ServerCallContext context) =>
-        HistoryLoss is null ? base.Probe(request, context) : Task.FromResult(new ProbeReply { HistoryLoss = HistoryLoss });
+        HistoryLoss is null ? base.Probe(request, context) : Task.FromResult(CreateProbeReply(Confirmed));
 
     public override Task<MonStatReply> MonStat(MonStatRequest request, ServerCallContext context) =>
         Task.FromResult(new MonStatReply { Epoch = Map?.Epoch.Value ?? 0 });
@@ -165,6 +169,14 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
 
     /// <summary>Breaks the subscription, as a monitor does when it stops.</summary>
     public void BreakSubscription() => Updates.Writer.TryWrite(new MapUpdate { LastEpoch = uint.MaxValue });
+
+    private ProbeReply CreateProbeReply((OsdMap? Map, bool IsMajority) confirmed) => new()
+    {
+        Epoch = Map?.Epoch.Value ?? 0,
+        HistoryLoss = HistoryLoss,
+        LatestConfirmedMap = confirmed.Map.ToWire(),
+        HistoryConfirmed = confirmed.IsMajority,
+    };
 
     private static MapUpdate ToUpdate(OsdMap full) => new() { Full = ByteString.CopyFrom(full.Encode()), FullEpoch = full.Epoch.Value };
 

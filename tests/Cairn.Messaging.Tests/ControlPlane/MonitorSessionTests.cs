@@ -128,6 +128,54 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
         Assert.Equal(third, await _maps.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout));
     }
 
+    /// <summary>Monitors whose epoch is lower than the client's send it nothing.</summary>
+    [Theory]
+    [InlineData(4u)]
+    [InlineData(7u)]
+    public async Task A_client_switches_to_another_history_only_when_most_OSDs_confirm_it(uint otherEpoch)
+    {
+        await using FakeMonitor monitor = Monitor();
+        await using MonitorSession session = Session(monitor);
+        OsdMap other = Map(otherEpoch);
+        monitor.Map = CreateSuccessor(Map(5));
+        session.Subscribe(null, this);
+        await ExpectAsync(6u);
+
+        (monitor.Map, monitor.HistoryLoss, monitor.Confirmed) = (other, "", (other, false));
+        monitor.BreakSubscription();
+        uint[] expected = [0, 6, 6, 6];
+        foreach (uint have in expected)
+        {
+            Assert.Equal(have, await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout));
+        }
+
+        Assert.False(_maps.Reader.TryRead(out _));
+        monitor.Confirmed = (other, true);
+        await ExpectAsync(otherEpoch);
+    }
+
+    [Fact]
+    public async Task A_client_that_switches_histories_ignores_a_monitor_that_lacks_the_confirmed_map()
+    {
+        await using FakeMonitor monitor = Monitor();
+        await using MonitorSession session = Session(monitor);
+        session.Subscribe(null, this);
+        monitor.Send(CreateSuccessor(Map(5)));
+        await ExpectAsync(6u);
+        await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout);
+
+        (monitor.HistoryLoss, monitor.Confirmed) = ("", (Map(8), true));
+        foreach (OsdMap offered in (OsdMap[])[Map(7), Map(7)])
+        {
+            monitor.Send(offered);
+            Assert.Equal(0u, await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout));
+        }
+
+        monitor.Map = Map(9);
+        monitor.BreakSubscription();
+        await ExpectAsync(9u);
+    }
+
     [Fact]
     public async Task A_command_is_retried_with_the_same_ID_until_it_succeeds()
     {

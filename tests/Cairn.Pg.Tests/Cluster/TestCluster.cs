@@ -81,6 +81,9 @@ internal sealed class TestCluster
     /// <summary>The snapshot that subsequent operations read from.</summary>
     public ulong Snapshot { get; set; } = ObjectId.Head;
 
+    /// <summary>The pool identity that subsequent operations on objects specify.</summary>
+    public ulong PoolIdentity { get; set; }
+
     /// <summary>The client that submits operations.</summary>
     public ClientPermissions Client { get; set; } = new(ClientCaps.Administrator);
 
@@ -269,7 +272,7 @@ internal sealed class TestCluster
     {
         ObjectId id = GetObjectId(name).AtSnapshot(Snapshot);
         PgId pg = new(PoolId, ObjectHash.StableMod(id.Hash, Map.Pools[PoolId].PgNum, ObjectHash.GetPgNumMask(Map.Pools[PoolId].PgNum)));
-        var op = new OsdOp(new RequestId(7, sequence), pg, id, Map.Epoch, steps) { AgeMs = ageMs };
+        var op = new OsdOp(new RequestId(7, sequence), pg, id, Map.Epoch, steps) { AgeMs = ageMs, PoolIdentity = PoolIdentity };
         Primary.Handle(pg, new ClientOp(op, (long)sequence, Client));
         return sequence;
     }

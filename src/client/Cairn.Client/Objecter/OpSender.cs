@@ -63,6 +63,7 @@ internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable
             Backoff = op.Session!.Backoffs.GetBackoffId(op.Target.Pg),
             SnapshotEpoch = _snapshotEpoch > op.SentEpoch ? _snapshotEpoch : Epoch.None,
             StartEpoch = op.StartEpoch,
+            PoolIdentity = op.PoolIdentity,
             Trace = op.Trace,
         })
         {

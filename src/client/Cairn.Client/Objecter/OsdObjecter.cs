@@ -75,17 +75,20 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     /// <param name="startEpoch">The epoch that the caller's decision was based on, or None for the latest.</param>
     /// <exception cref="CairnException">The OSD rejected the operation. The exception type indicates why.</exception>
     public ValueTask<OpResponse> SubmitAsync(
+        PoolHandle pool,
         ObjectId target,
         IReadOnlyList<ObjectOp> steps,
         Func<PendingOp, string> describe,
         CancellationToken cancellationToken,
         Epoch startEpoch = default) =>
-        SubmitAsync(new PendingOp(target.Pool, target, null, steps, describe) { StartEpoch = startEpoch }, cancellationToken);
+        SubmitAsync(
+            new PendingOp(pool.Id, target, null, steps, describe) { PoolIdentity = pool.Identity, StartEpoch = startEpoch },
+            cancellationToken);
 
     /// <summary>Submits an operation on a PG.</summary>
     public ValueTask<OpResponse> SubmitAsync(
-        PgId pg, IReadOnlyList<ObjectOp> steps, Func<PendingOp, string> describe, CancellationToken cancellationToken) =>
-        SubmitAsync(new PendingOp(pg.Pool, null, pg, steps, describe), cancellationToken);
+        PoolHandle pool, PgId pg, IReadOnlyList<ObjectOp> steps, Func<PendingOp, string> describe, CancellationToken cancellationToken) =>
+        SubmitAsync(new PendingOp(pool.Id, null, pg, steps, describe) { PoolIdentity = pool.Identity }, cancellationToken);
 
     /// <summary>Waits for a map of at least this epoch, and returns it.</summary>
     public async Task<OsdMap> WaitForMapAsync(Epoch epoch, CancellationToken cancellationToken)
@@ -127,10 +130,9 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 return;
             }
 
-            _hasDivergentHistory = false;
-
             // If epochs were skipped, a PG may have gone through intervals that neither of the two maps shows.
-            bool isGap = _map is not null && map.Epoch != _map.Epoch.Next;
+            bool isGap = _hasDivergentHistory || (_map is not null && map.Epoch != _map.Epoch.Next);
+            _hasDivergentHistory = false;
             Volatile.Write(ref _map, map);
             _targets = new PgTargetCache(map);
             _sessions.CloseStaleSessions(map);

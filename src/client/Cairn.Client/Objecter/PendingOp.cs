@@ -44,6 +44,9 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
 
     public long Pool { get; }
 
+    /// <inheritdoc cref="PoolHandle.Identity"/>
+    public ulong PoolIdentity { get; init; }
+
     /// <summary>The target object, or null for an operation on <see cref="FixedPg"/>.</summary>
     public ObjectId? Object { get; }
 

@@ -12,7 +12,7 @@ internal sealed class PgTargetCache(OsdMap map)
     /// <returns>Null if the pool is not in the map.</returns>
     public PgTarget? Find(PendingOp op)
     {
-        if (!map.Pools.TryGetValue(op.Pool, out Pool? pool))
+        if (map.FindPool(op.Pool, op.PoolIdentity) is not { } pool)
         {
             return null;
         }

@@ -8,7 +8,7 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>Sends a query to every PG of a pool. A pool has no central index of its objects, so only the PGs know them.</summary>
-internal sealed class PoolScanner(OsdObjecter objecter, long poolId, string poolName, string nspace, ulong snapshot)
+internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string nspace, ulong snapshot)
 {
     /// <summary>Lists objects PG by PG, one page at a time.</summary>
     /// <param name="createStep">Creates the step that requests the page after a given object.</param>
@@ -22,7 +22,7 @@ internal sealed class PoolScanner(OsdObjecter objecter, long poolId, string pool
             bool more;
             do
             {
-                StepResult page = await ListPageAsync(new PgId(poolId, seed), createStep(after), cancellationToken).NoContext();
+                StepResult page = await ListPageAsync(new PgId(pool.Id, seed), createStep(after), cancellationToken).NoContext();
                 foreach (ObjectId found in page.Objects)
                 {
                     yield return found;
@@ -46,10 +46,10 @@ internal sealed class PoolScanner(OsdObjecter objecter, long poolId, string pool
         while (true)
         {
             OsdMap map = objecter.Map!;
-            PgId[] pgs = [.. TakeoverProtocol.GetBarrierPgs(map, poolId)];
+            PgId[] pgs = [.. TakeoverProtocol.GetBarrierPgs(map, pool.Id)];
             var exists = new BitArray(names.Count);
             ILookup<PgId, int> byPg = Enumerable.Range(0, pgs.Length > 0 ? names.Count : 0)
-                .ToLookup(i => map.ObjectToPg(poolId, nspace, names[i]));
+                .ToLookup(i => map.ObjectToPg(pool.Id, nspace, names[i]));
             await Task.WhenAll(pgs.Select(pg => FindInPgAsync(pg, names, [.. byPg[pg]], exists, cancellationToken))).NoContext();
             if (GetPgCount() == pgs.Length)
             {
@@ -69,9 +69,10 @@ internal sealed class PoolScanner(OsdObjecter objecter, long poolId, string pool
         {
             int[] batch = indexes[at..Math.Min(at + FindObjectsOp.MaxObjectNames, indexes.Length)];
             using OpResponse response = await objecter.SubmitAsync(
+                pool,
                 pg,
                 [new FindObjectsOp(nspace, [.. batch.Select(i => names[i])]) { Snapshot = snapshot }],
-                op => $"pg {op.FixedPg} of pool '{poolName}'",
+                op => $"pg {op.FixedPg} of pool '{pool.Name}'",
                 cancellationToken).NoContext();
             ReadOnlyMemory<byte> bits = response.Reply.Results[0].Data;
             lock (exists)
@@ -90,11 +91,10 @@ internal sealed class PoolScanner(OsdObjecter objecter, long poolId, string pool
     private async Task<StepResult> ListPageAsync(PgId pg, ObjectOp list, CancellationToken cancellationToken)
     {
         using OpResponse response = await objecter.SubmitAsync(
-            pg, [list], op => $"pg {op.FixedPg} of pool '{poolName}'", cancellationToken).NoContext();
+            pool, pg, [list], op => $"pg {op.FixedPg} of pool '{pool.Name}'", cancellationToken).NoContext();
         return response.Reply.Results[0];
     }
 
     private uint GetPgCount() =>
-        objecter.Map!.Pools.GetValueOrDefault(poolId)?.PgNum
-            ?? throw new PoolNotFoundException($"pool '{poolName}' no longer exists");
+        pool.Find(objecter.Map!)?.PgNum ?? throw new PoolNotFoundException($"pool '{pool.Name}' no longer exists");
 }

@@ -12,22 +12,24 @@ namespace Cairn.Client.Snapshots;
 /// <remarks>
 /// If a PG did not stay paused until the snapshot was created, the snapshot may be inconsistent. It is then removed and taken again.
 /// </remarks>
-internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObjecter objecter, IReadOnlyList<NamespaceId> namespaces)
+internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObjecter objecter, IReadOnlyList<PoolContext> namespaces)
 {
     private const int MaxAttempts = 8;
 
     /// <summary>The maximum time that paused PGs wait for the others to pause, because their clients are blocked in the meantime.</summary>
     private static readonly TimeSpan MaxPauseWait = TimeSpan.FromMilliseconds(PauseOp.TimeoutMs / 4);
 
+    private readonly NamespaceId[] _ids = [.. namespaces.Select(static n => new NamespaceId(n.PoolId, n.Namespace))];
+
     public async Task<Snapshot> CreateSnapshotAsync(CancellationToken cancellationToken)
     {
         for (int attempt = 0; attempt < MaxAttempts; attempt++)
         {
             OsdMap before = objecter.Map!;
-            (ulong id, bool isConsistent) = attempt > 0 || SnapshotBarrier.NeedsPause(before, namespaces)
+            (ulong id, bool isConsistent) = attempt > 0 || SnapshotBarrier.NeedsPause(before, _ids)
                 ? await CreateWithPgsPausedAsync(before, cancellationToken).NoContext()
                 : (await SubmitCreateCommandAsync(cancellationToken).NoContext(),
-                    SnapshotBarrier.WasSafeWithoutPause(objecter.Map!, namespaces, before.Epoch));
+                    SnapshotBarrier.WasSafeWithoutPause(objecter.Map!, _ids, before.Epoch));
             if (isConsistent)
             {
                 return GetSnapshot(id);
@@ -48,14 +50,15 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
         TaskCompletionSource finished = new(TaskCreationOptions.RunContinuationsAsynchronously);
         List<Task> paused = [];
         List<Task<bool>> resumed = [];
-        foreach (IGrouping<long, string> pool in namespaces.GroupBy(static n => n.Pool, static n => n.Name))
+        foreach (IGrouping<long, PoolContext> group in namespaces.GroupBy(static n => n.PoolId))
         {
-            string[] names = [.. pool];
-            foreach (PgId pg in TakeoverProtocol.GetBarrierPgs(before, pool.Key))
+            PoolHandle pool = group.First().Handle;
+            string[] names = [.. group.Select(static n => n.Namespace)];
+            foreach (PgId pg in TakeoverProtocol.GetBarrierPgs(before, pool.Id))
             {
-                Task<Eversion> pause = SubmitToPgAsync(pg, new PauseOp(names), cancellationToken);
+                Task<Eversion> pause = SubmitToPgAsync(pool, pg, new PauseOp(names), cancellationToken);
                 paused.Add(pause);
-                resumed.Add(ResumePgAsync(pg, names, pause, finished.Task));
+                resumed.Add(ResumePgAsync(pool, pg, names, pause, finished.Task));
             }
         }
 
@@ -76,7 +79,7 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
             // This waits for any PG that is not serving, while the others resume.
             bool[] stayedPaused = await Task.WhenAll(resumed).WaitAsync(cancellationToken).NoContext();
             return (id,
-                id != 0 && stayedPaused.All(static s => s) && namespaces.All(n => GetPgCount(objecter.Map!, n) == GetPgCount(before, n)));
+                id != 0 && stayedPaused.All(static s => s) && _ids.All(n => GetPgCount(objecter.Map!, n) == GetPgCount(before, n)));
         }
         catch (CairnException)
         {
@@ -86,7 +89,7 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
     }
 
     /// <returns>False if the pause had already ended.</returns>
-    private async Task<bool> ResumePgAsync(PgId pg, string[] names, Task<Eversion> pause, Task finished)
+    private async Task<bool> ResumePgAsync(PoolHandle pool, PgId pg, string[] names, Task<Eversion> pause, Task finished)
     {
         Eversion pauseVersion = await pause.NoContext();
         await finished.NoContext();
@@ -94,7 +97,7 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
         {
             // The request carries the snapshot's epoch, so that the PG has that map before any client continues. It is sent even if the
             // caller has canceled, because other clients are waiting.
-            await SubmitToPgAsync(pg, new ResumeOp(names, pauseVersion), CancellationToken.None).NoContext();
+            await SubmitToPgAsync(pool, pg, new ResumeOp(names, pauseVersion), CancellationToken.None).NoContext();
             return true;
         }
         catch (ObjectNotFoundException)
@@ -103,34 +106,32 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
         }
     }
 
-    private async Task<Eversion> SubmitToPgAsync(PgId pg, ObjectOp step, CancellationToken cancellationToken)
+    private async Task<Eversion> SubmitToPgAsync(PoolHandle pool, PgId pg, ObjectOp step, CancellationToken cancellationToken)
     {
         using OpResponse response = await objecter.SubmitAsync(
-            pg, [step], static op => $"snapshot operation on pg {op.FixedPg}", cancellationToken).NoContext();
+            pool, pg, [step], static op => $"snapshot operation on pg {op.FixedPg}", cancellationToken).NoContext();
         return response.Reply.Version;
     }
 
     private async Task<ulong> SubmitCreateCommandAsync(CancellationToken cancellationToken)
     {
-        Command create = new() { SnapshotCreate = new SnapshotCreate { Namespaces = { namespaces.Select(ToWire) } } };
+        Command create = new() { SnapshotCreate = new SnapshotCreate { Namespaces = { namespaces.Select(static n => n.WireName) } } };
         return (await monitors.SubmitCommandAsync(create, cancellationToken).NoContext()).Snapshot;
     }
 
     private async Task RemoveSnapshotAsync(ulong id, CancellationToken cancellationToken)
     {
-        foreach (NamespaceId namespaceId in id == 0 ? [] : namespaces)
+        foreach (PoolContext context in id == 0 ? [] : namespaces)
         {
-            Command remove = new() { SnapshotRemove = new SnapshotRemove { Namespace = ToWire(namespaceId), Snapshots = { id } } };
+            Command remove = new() { SnapshotRemove = new SnapshotRemove { Namespace = context.WireName, Snapshots = { id } } };
             await monitors.SubmitCommandAsync(remove, cancellationToken).NoContext();
         }
     }
 
     private Snapshot GetSnapshot(ulong id) =>
-        objecter.Map!.GetSnapshots(namespaces[0].Pool, namespaces[0].Name).All.FirstOrDefault(s => s.Id == id) is { Id: > 0 } found
+        objecter.Map!.GetSnapshots(_ids[0].Pool, _ids[0].Name).All.FirstOrDefault(s => s.Id == id) is { Id: > 0 } found
             ? found
             : throw new SnapshotNotFoundException($"snapshot {id} was created, but has already been removed");
 
     private static uint? GetPgCount(OsdMap map, NamespaceId id) => map.Pools.GetValueOrDefault(id.Pool)?.PgNum;
-
-    private static NamespaceName ToWire(NamespaceId id) => new() { Pool = id.Pool, Namespace = id.Name };
 }

@@ -26,6 +26,7 @@ internal static class OsdMapDecoder
             Flags = (OsdMapFlags)wire.Flags,
             Osds = ImmutableArray.Create(osds),
             Pools = wire.Pools.ToImmutableSortedDictionary(p => p.Id, PoolCodec.FromWire),
+            PoolIdentities = wire.PoolIdentities.ToImmutableSortedDictionary(static p => p.Pool, static p => p.Identity),
             MaxPoolId = wire.MaxPoolId,
             Crush = CrushCodec.Decode(wire.Crush),
             PgTemp = wire.PgTemp.ToImmutableSortedDictionary(PoolCodec.DecodePg, PoolCodec.DecodeOsds),

@@ -39,6 +39,11 @@ internal static class OsdMapDiff
             delta.RemovedPoolRanges.AddRange(current.RemovedPools.ToWire());
         }
 
+        if (!ReferenceEquals(old.PoolIdentities, current.PoolIdentities))
+        {
+            delta.PoolIdentities.AddRange(PoolCodec.ToWire(current.PoolIdentities));
+        }
+
         if (!ReferenceEquals(old.Monitors, current.Monitors))
         {
             delta.Monitors = current.Monitors.ToWire();

@@ -48,6 +48,9 @@ internal static class PoolCodec
     public static ImmutableSortedDictionary<string, string> FromWire(RepeatedField<Wire.Option> options) =>
         options.ToImmutableSortedDictionary(o => o.Name, o => o.Value, StringComparer.Ordinal);
 
+    public static IEnumerable<Wire.PoolIdentity> ToWire(ImmutableSortedDictionary<long, ulong> identities) =>
+        identities.Select(static p => new Wire.PoolIdentity { Pool = p.Key, Identity = p.Value });
+
     public static bool AreEqual(Pool a, Pool b) => ReferenceEquals(a, b) || ToWire(a).Equals(ToWire(b));
 
     public static Wire.PgOsds ToWire(PgId pg, ImmutableArray<OsdId> osds) =>

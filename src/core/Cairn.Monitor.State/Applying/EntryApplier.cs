@@ -190,7 +190,7 @@ internal static class EntryApplier
         OsdMap map = draft.Map;
         try
         {
-            return CommandDispatcher.Apply(draft, command);
+            return PoolIdentityHandler.Validate(draft, command) ?? CommandDispatcher.Apply(draft, command);
         }
         catch (CrushException refused)
         {

@@ -56,7 +56,7 @@ public static class FeatureGates
 
     /// <summary>
     /// The monitors own the volume catalog and know who has a volume open. Once a pool has a catalog, an OSD whose release would not fence
-    /// stale volume handles can no longer come up.
+    /// stale volume handles can no longer come up. New pools have identities.
     /// </summary>
     public const uint VolumeCatalog = FeatureLevel.VolumeCatalog;
 

@@ -25,7 +25,7 @@ internal static class CommandDispatcher
         Command.ActionOneofCase.ChangeFlags => ClusterSettingsHandler.ChangeFlags(draft, command.ChangeFlags),
         Command.ActionOneofCase.SetFullRatios => ClusterSettingsHandler.SetFullRatios(draft, command.SetFullRatios),
 
-        Command.ActionOneofCase.PoolCreate => PoolCreateHandler.Create(draft, command.PoolCreate),
+        Command.ActionOneofCase.PoolCreate => PoolCreateHandler.Create(draft, command.PoolCreate, command.Id),
         Command.ActionOneofCase.PoolRemove => PoolHandler.Remove(draft, command.PoolRemove),
         Command.ActionOneofCase.PoolRename => PoolHandler.Rename(draft, command.PoolRename),
         Command.ActionOneofCase.PoolSet => PoolSetHandler.Set(draft, command.PoolSet),

@@ -2,6 +2,7 @@ using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Commands;
 
@@ -10,7 +11,7 @@ internal static class PoolCreateHandler
 {
     private const int MaxNameLength = 128;
 
-    public static ChangeResult Create(Draft draft, PoolCreate command)
+    public static ChangeResult Create(Draft draft, PoolCreate command, ByteString commandId)
     {
         OsdMap map = draft.Map;
         if (!IsValidName(command.Name, draft.FeatureLevel))
@@ -72,6 +73,7 @@ internal static class PoolCreateHandler
         }
 
         draft.Map = map with { MaxPoolId = id, Pools = map.Pools.SetItem(id, pool) };
+        PoolIdentityHandler.Assign(draft, id, commandId);
         return ChangeResult.Ok($"created pool '{pool.Name}'") with { Pool = id };
     }
 

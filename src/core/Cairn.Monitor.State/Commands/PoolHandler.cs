@@ -31,7 +31,7 @@ internal static class PoolHandler
                 + $"unset it with 'cairn pool set {command.Name} nodelete false'");
         }
 
-        draft.Map = draft.Map with { Pools = draft.Map.Pools.Remove(pool.Id) };
+        draft.Map = draft.Map with { Pools = draft.Map.Pools.Remove(pool.Id), PoolIdentities = draft.Map.PoolIdentities.Remove(pool.Id) };
         if (draft.FeatureLevel >= FeatureGates.LinearHistory)
         {
             draft.Map = draft.Map with { RemovedPools = draft.Map.RemovedPools.Add(pool.Id) };

@@ -4,6 +4,7 @@ using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Wire;
@@ -70,6 +71,7 @@ internal static class OsdBootHandler
         }
 
         KeyRevocationHandler.ResendRevocationList(draft, record);
+        PoolIdentityHandler.Resend(draft, record);
         MarkUp(draft, osd, state, record, boot);
         return ChangeResult.Ok($"{osd} is up") with { Epoch = draft.NextEpoch.Value };
     }

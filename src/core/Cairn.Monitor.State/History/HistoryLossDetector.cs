@@ -30,6 +30,13 @@ public sealed class HistoryLossDetector
     /// <summary>The newest map that an OSD has reported and that these monitors created, or null if there is none.</summary>
     public MapVersion? LatestConfirmedMap => _consistent.Count == 0 ? null : _consistent.Values.MaxBy(static f => f.Newest.Epoch).Newest;
 
+    /// <summary>
+    /// Whether more than half of the OSDs that are in follow these monitors. A few prove nothing: an OSD that was offline when the backup
+    /// was made follows monitors that are restored from it.
+    /// </summary>
+    public bool IsConfirmedByMajority(OsdMap map) =>
+        _consistent.Keys.Count(o => map.GetOsd(o) is { In: true }) * 2 > map.Osds.Count(static o => o is { In: true });
+
     /// <summary>Whether an OSD's map is one that these monitors did not create.</summary>
     /// <param name="state">The state, which must include everything that was committed when the OSD reported.</param>
     public static bool IsUnknownMap(MonitorState state, MapVersion newest) =>

@@ -47,6 +47,9 @@ public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpo
         init => field = value == MapEpoch ? Epoch.None : value;
     }
 
+    /// <summary>The pool's entry in <see cref="OsdMap.PoolIdentities"/> according to the client, or 0 if it is not checked.</summary>
+    public ulong PoolIdentity { get; init; }
+
     /// <summary>The client's span, if the client is tracing this operation.</summary>
     public TraceParent? Trace { get; init; }
 

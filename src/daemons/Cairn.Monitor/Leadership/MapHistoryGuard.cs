@@ -66,6 +66,18 @@ internal sealed class MapHistoryGuard(
         }
     }
 
+    /// <inheritdoc cref="HistoryLossDetector.IsConfirmedByMajority"/>
+    public bool IsConfirmedByMajority
+    {
+        get
+        {
+            lock (_gate)
+            {
+                return feed.State.Map is { } map && _detector.IsConfirmedByMajority(map);
+            }
+        }
+    }
+
     /// <summary>Records which map an OSD has.</summary>
     /// <exception cref="NotRaftLeaderException">
     /// This monitor cannot confirm its leadership, so it cannot determine whether the map is unknown.

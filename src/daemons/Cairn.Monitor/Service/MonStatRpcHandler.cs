@@ -73,6 +73,7 @@ internal sealed class MonStatRpcHandler(
         await node.ConfirmLeadershipAsync(cancellationToken);
         ProbeReply reply = BuildProbeReply();
         reply.HistoryLoss = await historyGuard.GetRefusalReasonAsync(cancellationToken) ?? "";
+        reply.HistoryConfirmed = historyGuard.IsConfirmedByMajority;
         reply.LatestConfirmedMap = historyGuard.LatestConfirmedMap is { } map
             ? new MapId { Epoch = map.Epoch.Value, Digest = map.Digest }
             : null;

@@ -83,7 +83,7 @@ public sealed class MonitorSession : IAsyncDisposable
     /// </summary>
     /// <param name="isOsd">
     /// True for an OSD, which never abandons its map history. A client may have received its first map from the wrong monitors, so it
-    /// switches to a different history if that history's leader knows of no OSD that contradicts it.
+    /// switches to a different history once most OSDs follow that history and none contradicts it.
     /// </param>
     public void Subscribe(OsdMap? knownMap, IMapSink sink, bool isOsd = false)
     {
@@ -159,7 +159,7 @@ public sealed class MonitorSession : IAsyncDisposable
     {
         MonStatReply stat = await CallAsync(
             static (client, options) => client.MonStatAsync(new MonStatRequest(), options), cancellationToken).ConfigureAwait(false);
-        return await QueryMapHistoryLossAsync(cancellationToken).ConfigureAwait(false) is { Length: > 0 } lost
+        return await ProbeLeaderAsync(cancellationToken).ConfigureAwait(false) is { HistoryLoss: { Length: > 0 } lost }
             ? throw new MonitorException(StatusCode.FailedPrecondition, lost) { Code = ErrorCode.HistoryDiverged }
             : new Epoch(stat.Epoch);
     }
@@ -190,26 +190,23 @@ public sealed class MonitorSession : IAsyncDisposable
         OsdMap? map = knownMap;
         bool wantsFull = knownMap is null;
         bool wasAuthorized = knownMap is not null;
+        MapId? confirmed = null; // A map of the history that the session is switching to.
         TimeSpan backoff = MinBackoff;
         while (!_stopping.IsCancellationRequested)
         {
             MonitorSelector.Monitor monitor = _ring.Current;
             try
             {
-                SubscribeMapsRequest request = CreateSubscribeRequest(map, wantsFull);
+                SubscribeMapsRequest request = CreateSubscribeRequest(wantsFull ? Epoch.None : map!.Epoch, map.ToWire() ?? confirmed);
                 (monitor, AsyncServerStreamingCall<MapUpdate> opened) = await OpenStreamAsync(
                     (client, options) => client.SubscribeMaps(request, options), _stopping.Token).ConfigureAwait(false);
                 using AsyncServerStreamingCall<MapUpdate> stream = opened;
-                bool isTrusted = map is null;
-                await foreach (MapUpdate update in stream.ResponseStream.ReadAllAsync(_stopping.Token).ConfigureAwait(false))
+                Task<bool> next = stream.ResponseStream.MoveNext(_stopping.Token);
+                await (map is null ? VerifyFirstMapAsync(next, stream, confirmed) : VerifyMonitorsAsync(next, map, isOsd))
+                    .ConfigureAwait(false);
+                for (; await next.ConfigureAwait(false); next = stream.ResponseStream.MoveNext(_stopping.Token))
                 {
-                    if (!isTrusted && await QueryMapHistoryLossAsync(_stopping.Token).ConfigureAwait(false) is { Length: > 0 } lost)
-                    {
-                        throw new DivergentMapException(lost);
-                    }
-
-                    isTrusted = true;
-                    map = MapUpdateApplier.Apply(map, update, sink);
+                    map = MapUpdateApplier.Apply(map, stream.ResponseStream.Current, sink);
                     wantsFull = map is null;
                     UpdateMonitorsAndTrustedCas(map);
                     wasAuthorized = true;
@@ -243,9 +240,9 @@ public sealed class MonitorSession : IAsyncDisposable
                 // Keep our map; the correct monitors will continue from it.
                 LogMapHistoryDiverged(monitor, e);
                 backoff = MaxBackoff;
-                if (!isOsd && await QueryMapHistoryLossAsync(_stopping.Token).ConfigureAwait(false) is "")
+                if (!isOsd && await FindConfirmedMapAsync().ConfigureAwait(false) is { } other)
                 {
-                    (map, wantsFull) = (null, true);
+                    (map, wantsFull, confirmed) = (null, true, other);
                     sink.OnMapHistoryReset();
                 }
             }
@@ -256,11 +253,11 @@ public sealed class MonitorSession : IAsyncDisposable
         }
     }
 
-    private SubscribeMapsRequest CreateSubscribeRequest(OsdMap? map, bool wantsFull) => new()
+    private SubscribeMapsRequest CreateSubscribeRequest(Epoch have, MapId? newest) => new()
     {
-        HaveEpoch = wantsFull ? 0 : map!.Epoch.Value,
+        HaveEpoch = have.Value,
         Fsid = ByteString.CopyFrom(_fsid.ToByteArray(bigEndian: true)),
-        Newest = map.ToWire(),
+        Newest = newest,
     };
 
     private void UpdateMonitorsAndTrustedCas(OsdMap? map)
@@ -293,21 +290,60 @@ public sealed class MonitorSession : IAsyncDisposable
     }
 
     /// <summary>
-    /// Checks whether the monitors have lost map history, before accepting the first map after resubscribing. Monitors restored from an old
-    /// backup would mislead any client that has not seen the lost maps.
+    /// Checks that the monitors have not lost map history, before accepting the first update after resubscribing. Monitors restored from an
+    /// old backup would mislead any client that has not seen the lost maps.
     /// </summary>
-    /// <returns>
-    /// The evidence that OSDs have given the leader against its maps. Empty if there is none, and null if there is no leader.
-    /// </returns>
-    private async Task<string?> QueryMapHistoryLossAsync(CancellationToken cancellationToken)
+    /// <exception cref="DivergentMapException">OSDs contradict the monitors, or the monitors lack the current map.</exception>
+    private async Task VerifyMonitorsAsync(Task<bool> firstUpdate, OsdMap map, bool isOsd)
+    {
+        // Monitors that lack this epoch send nothing until they reach it, so a client asks their leader. An OSD finds out by its reports.
+        ProbeReply? leader = null;
+        while (!isOsd && leader is null
+            && await Task.WhenAny(firstUpdate, Task.Delay(MaxBackoff, Time, CancellationToken.None)).ConfigureAwait(false) != firstUpdate)
+        {
+            leader = await ProbeLeaderAsync(_stopping.Token).ConfigureAwait(false);
+        }
+
+        if (leader?.Epoch < map.Epoch.Value)
+        {
+            throw new DivergentMapException($"its latest map is {new Epoch(leader.Epoch)}, but the local map is {map.Version}");
+        }
+
+        if (await firstUpdate.ConfigureAwait(false)
+            && await ProbeLeaderAsync(_stopping.Token).ConfigureAwait(false) is { HistoryLoss: { Length: > 0 } lost })
+        {
+            throw new DivergentMapException(lost);
+        }
+    }
+
+    /// <summary>
+    /// Checks that a full map descends from the confirmed one, if any. A monitor outside the quorum may still have the abandoned history.
+    /// </summary>
+    private static async Task VerifyFirstMapAsync(Task<bool> firstUpdate, AsyncServerStreamingCall<MapUpdate> stream, MapId? confirmed)
+    {
+        if (confirmed is not null && await firstUpdate.ConfigureAwait(false) && stream.ResponseStream.Current is var update
+            && (update.FullEpoch < confirmed.Epoch || (update.Ancestor?.Epoch == confirmed.Epoch && !update.Ancestor.Equals(confirmed))))
+        {
+            throw new DivergentMapException($"it lacks map {confirmed.ToMapVersion()}, which OSDs have confirmed");
+        }
+    }
+
+    /// <returns>The latest of the leader's maps that an OSD has, or null unless the OSDs confirm the leader's history.</returns>
+    private async Task<MapId?> FindConfirmedMapAsync() =>
+        await ProbeLeaderAsync(_stopping.Token).ConfigureAwait(false) is { HistoryLoss: "" } leader
+        && (leader.HistoryConfirmed || !leader.HasHistoryConfirmed)
+            ? leader.LatestConfirmedMap
+            : null;
+
+    /// <returns>What the leader knows about its map history, or null if there is no leader.</returns>
+    private async Task<ProbeReply?> ProbeLeaderAsync(CancellationToken cancellationToken)
     {
         using TimeoutSource timeout = new(LeaderTimeout, Time, cancellationToken);
         try
         {
-            ProbeReply leader = await CallAsync(
+            return await CallAsync(
                 static (client, options) => client.ProbeAsync(new ProbeRequest { Confirm = true }, options),
                 timeout.Token).ConfigureAwait(false);
-            return leader.HistoryLoss;
         }
         catch (Exception e) when (e is MonitorException or OperationCanceledException)
         {

@@ -31,6 +31,7 @@ internal static class OsdOpCodec
         writer.WriteVarint(10, (ulong)connectedMs);
         writer.WriteVarint(11, op.SnapshotEpoch.Value);
         writer.WriteVarint(12, op.StartEpoch == op.MapEpoch ? 0 : op.StartEpoch.Value);
+        writer.WriteFixed64(13, op.PoolIdentity);
         if (op.Trace is { } trace)
         {
             TracePropagation.Write(writer, trace);
@@ -42,14 +43,11 @@ internal static class OsdOpCodec
     /// <param name="connectedMs">See <see cref="Frames.OsdOpFrame.ConnectedMs"/>.</param>
     public static OsdOp Read(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload, out long connectedMs)
     {
-        connectedMs = 0;
-        ulong client = 0, sequence = 0;
-        long pool = 0;
+        (connectedMs, long pool, bool hasName, int stepCount) = (0, 0, false, 0);
+        ulong client = 0, sequence = 0, poolIdentity = 0;
         uint seed = 0, epoch = 0, backoff = 0, ageMs = 0, snapshotEpoch = 0, startEpoch = 0;
         ReadOnlySpan<byte> name = default;
-        bool hasName = false;
         TraceParent? trace = null;
-        int stepCount = 0;
         ProtoReader reader = new(bytes);
         while (reader.MoveNext())
         {
@@ -93,6 +91,9 @@ internal static class OsdOpCodec
                 case 12:
                     startEpoch = reader.ReadUInt32();
                     break;
+                case 13:
+                    poolIdentity = reader.ReadFixed64();
+                    break;
                 case TracePropagation.Field:
                     trace = TracePropagation.Read(reader.ReadBytes());
                     break;
@@ -107,6 +108,7 @@ internal static class OsdOpCodec
             new RequestId(client, sequence), new PgId(pool, seed), id, new Epoch(epoch), ReadSteps(bytes, stepCount, pool, payload))
         {
             Backoff = backoff, AgeMs = ageMs, SnapshotEpoch = new Epoch(snapshotEpoch), StartEpoch = new Epoch(startEpoch), Trace = trace,
+            PoolIdentity = poolIdentity,
         };
     }
 
