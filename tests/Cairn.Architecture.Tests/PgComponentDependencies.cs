@@ -26,7 +26,7 @@ internal static partial class PgComponentDependencies
         ["Scrub"] = ["Backends", "Locking", "Peering", "Reservations", "Writes"],
         ["Split"] = ["*"],
         ["Stats"] = ["Backfill", "Clients", "Leases", "Peering", "Recovery", "RecoveryControl", "Scrub", "Trimming"],
-        ["Trimming"] = ["Locking", "RecoveryControl", "Reservations", "Writes"],
+        ["Trimming"] = ["Locking", "Ops", "RecoveryControl", "Reservations", "Writes"],
         ["Writes"] = ["Backends", "Locking", "Peering"],
     };
 

@@ -4,7 +4,7 @@ using Cairn.Objects;
 
 namespace Cairn.Client;
 
-/// <summary>The version of an object. Every change to the object increases it. It is formatted as <c>12'345</c>.</summary>
+/// <summary>The version of an object. Every write increases it, and nothing else does. It is formatted as <c>12'345</c>.</summary>
 /// <param name="Epoch">The epoch of the cluster map in which the object was written.</param>
 /// <param name="Number">A counter that increases with each write to the object's placement group.</param>
 public readonly record struct ObjectVersion(uint Epoch, ulong Number) : IComparable<ObjectVersion>

@@ -110,12 +110,53 @@ public sealed class SnapshotTests
         RemoveSnapshots(first);
         _cluster.RunFor(3000);
         Assert.Empty(ListClones(0));
-        Assert.NotEqual(isTwo.Version, _cluster.Execute("a", new StatOp()).Results[0].Stat!.Value.Version);
+        Assert.Equal(isTwo.Version, _cluster.Execute("a", new StatOp()).Results[0].Stat!.Value.Version);
         Assert.Equal(OpStatus.Ok, _cluster.Execute("a", isTwo, new ReadOp(0, 0)).Status);
         var isThree = new AssertVersionOp(_cluster.Write("a", "three").Version);
         Assert.Equal(OpStatus.VersionMismatch, _cluster.Execute("a", isTwo).Status);
         Assert.Equal(OpStatus.Ok, RunAtSnapshot(second, () => _cluster.Execute("a", isTwo)).Status);
         Assert.Equal(OpStatus.VersionMismatch, RunAtSnapshot(second, () => _cluster.Execute("a", isThree)).Status);
+    }
+
+    [Fact]
+    public void Trimming_changes_neither_the_version_nor_the_xattrs_on_any_replica()
+    {
+        _cluster.Write("a", "one");
+        ulong first = CreateSnapshot();
+        _cluster.Write("a", "two");
+        ulong second = CreateSnapshot();
+        Eversion written = _cluster.Write("a", "three").Version;
+        _cluster.Down(2, 0, 1);
+        foreach (ulong snapshot in (ulong[])[first, second])
+        {
+            RemoveSnapshots(snapshot);
+            _cluster.RunFor(3000);
+        }
+
+        Assert.Empty(ListClones(0));
+        _cluster.Up(2, 2, 0, 1);
+        _cluster.RunFor(3000);
+        OsdOpReply reply = _cluster.Execute("a", new StatOp(), new GetXattrsOp());
+        Assert.Equal((written, written), (reply.Version, reply.Results[0].Stat!.Value.Version));
+        Assert.Empty(reply.Results[1].Values);
+
+        ulong third = CreateSnapshot();
+        Eversion later = _cluster.Write("a", "four").Version;
+        Assert.Equal(later, _cluster.Execute("a", new StatOp()).Version);
+        Assert.Equal(written, RunAtSnapshot(third, () => _cluster.Execute("a", new StatOp())).Version);
+    }
+
+    [Fact]
+    public void A_read_at_a_snapshot_reports_the_version_of_its_clone_while_a_write_is_in_flight()
+    {
+        Eversion written = _cluster.Write("a", "0123456789").Version;
+        ulong snapshot = CreateSnapshot();
+        Write(0, "x");
+        _cluster.MessageFilter = static (_, _, message) => message is not RepOpReply;
+        ulong write = _cluster.Submit("a", new WriteOp(0, "y"u8.ToArray()));
+        _cluster.Run();
+        Assert.Equal(written, RunAtSnapshot(snapshot, () => _cluster.Execute("a", new ReadOp(5, 1))).Version);
+        Assert.Null(_cluster.FindReply(write));
     }
 
     [Fact]

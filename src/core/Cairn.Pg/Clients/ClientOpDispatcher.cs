@@ -43,8 +43,7 @@ internal sealed class ClientOpDispatcher
     {
         (_pg, _locks, _lease, _writeReplicator, _recovery, _coordinator) = (pg, locks, lease, writeReplicator, recovery, coordinator);
         _replies = new OpReplySender(pg, writeReplicator);
-        var executor = new OpExecutor(
-            pg.Catalog, pg.Id, () => pg.Options.Limits, (id, older, newer) => pg.Log.HasOnlySnapTrimsBetween(id, older, newer));
+        var executor = new OpExecutor(pg.Catalog, pg.Id, () => pg.Options.Limits);
         var data = new ObjectDataFetcher(pg, recovery);
         _reads = new ClientReadHandler(pg, lease, writeReplicator, Counters, executor, locks, _replies, data);
         _writes = new ClientWriteHandler(pg, writeReplicator, Counters, executor, locks, _replies, data);

@@ -44,8 +44,9 @@ internal sealed class ObjectLockState
     public bool IsIdle => _writes.Count == 0 && _readers.Count == 0 && Exclusive is null && Waiting.Count == 0 && !IsDraining;
 
     /// <summary>Returns the newest version that can no longer be rolled back.</summary>
-    /// <param name="newest">The object's version, including all writes in flight.</param>
-    public Eversion GetCommittedVersion(Eversion newest) => _writes.TryPeek(out var oldest) ? oldest.Prior : newest;
+    /// <param name="newest">The version of the head, including all writes in flight, or that of a clone.</param>
+    public Eversion GetCommittedVersion(Eversion newest) =>
+        _writes.TryPeek(out var oldest) && oldest.Prior < newest ? oldest.Prior : newest;
 
     /// <summary>Whether an earlier waiting operation conflicts with this one.</summary>
     public bool ConflictsWithWaiter(WaitingOp other)

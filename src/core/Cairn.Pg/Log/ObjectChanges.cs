@@ -19,9 +19,6 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
 
     public bool IsAll => ReferenceEquals(this, All);
 
-    /// <summary>Whether the head is unchanged and only clones were trimmed.</summary>
-    public bool IsEmpty => !IsAll && data.Count == 0 && !hasXattrs && !hasOmap;
-
     public IReadOnlyList<DataRange> Data => data;
 
     public bool HasXattrs => hasXattrs;

@@ -180,31 +180,6 @@ internal sealed class PgLog
         return union.Build();
     }
 
-    /// <summary>Whether an object's version changed only because of snapshot trimming, and not because of a client write.</summary>
-    public bool HasOnlySnapTrimsBetween(ObjectId id, Eversion older, Eversion newer)
-    {
-        Eversion at = newer;
-        while (at > older)
-        {
-            int index = IndexAtOrBefore(at);
-            if (index < 0 || GetVersionAt(index) != at)
-            {
-                return false;
-            }
-
-            LogEntry entry = this[index];
-            bool isTrim = entry.Kind == LogEntryKind.Modify && entry.Request == default && entry.Changes.IsEmpty;
-            if (!isTrim || !entry.Object.Equals(id) || entry.PriorVersion >= at)
-            {
-                return false;
-            }
-
-            at = entry.PriorVersion;
-        }
-
-        return at == older;
-    }
-
     /// <summary>Returns the entries after a version, oldest first.</summary>
     public List<LogEntry> GetEntriesAfter(Eversion version) => GetEntriesFrom(IndexAtOrBefore(version) + 1);
 

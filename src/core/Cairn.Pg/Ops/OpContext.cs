@@ -4,8 +4,7 @@ using Cairn.Objects.Operations;
 namespace Cairn.Pg.Ops;
 
 /// <summary>The state of one execution of an operation: its object, time and data, and the data that it still needs.</summary>
-/// <param name="isUnchanged">Returns whether two versions of an object look the same to clients. The older version comes first.</param>
-internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits, Func<ObjectId, Eversion, Eversion, bool>? isUnchanged)
+internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
 {
     private readonly List<DataExtent> _requiredExtents = [];
     private FetchedData? _fetched;
@@ -48,10 +47,6 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits, Fun
         RequiredObject = null;
         NeedsData = false;
     }
-
-    /// <summary>Whether the stored object has a newer version, but no client has changed it since the older one.</summary>
-    public bool IsUnchangedSince(Eversion older) =>
-        target.Mutations.Count == 0 && target.Before is { } before && isUnchanged?.Invoke(target.Id.HeadId, older, before.Version) == true;
 
     /// <summary>Adds the size of a step's result to the size of the reply.</summary>
     /// <returns>Null if this step's results and all earlier ones fit in one reply.</returns>

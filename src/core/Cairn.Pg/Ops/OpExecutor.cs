@@ -23,14 +23,10 @@ public sealed class OpExecutor
     private readonly OpContext _context;
 
     /// <param name="catalog">The catalog, which must reflect every earlier transaction of the PG.</param>
-    /// <param name="isUnchanged">
-    /// Returns whether no client changed an object between two versions, the older one first. If null, every new version counts as a
-    /// change.
-    /// </param>
-    public OpExecutor(IObjectCatalog catalog, PgId pg, Func<OpLimits> limits, Func<ObjectId, Eversion, Eversion, bool>? isUnchanged = null)
+    public OpExecutor(IObjectCatalog catalog, PgId pg, Func<OpLimits> limits)
     {
         _object = new WorkingObject(catalog, pg);
-        _context = new OpContext(_object, limits, isUnchanged);
+        _context = new OpContext(_object, limits);
     }
 
     /// <summary>Executes steps that have passed <see cref="OpValidator.Validate"/>.</summary>

@@ -39,7 +39,9 @@ internal static class ReadStepExecutor
             case AssertExistsOp:
                 return null;
             case AssertVersionOp s:
-                return context.Stat.Version == s.Version || context.IsUnchangedSince(s.Version)
+                // A primary that runs an older release reports the stored version instead of the user version.
+                return context.Stat.Version == s.Version
+                    || (context.Object.Mutations.Count == 0 && context.Object.Stored?.Version == s.Version)
                     ? null
                     : new(OpStatus.VersionMismatch, $"version mismatch: expected {s.Version}, but the object is at {context.Stat.Version}");
             case CompareXattrOp s:

@@ -19,7 +19,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     /// <summary>The stat in the store. For a removed object that still has clones, this is a whiteout.</summary>
     public ObjectStat? Stored { get; private set; }
 
-    /// <summary>The object before the operation as clients see it; null if it does not exist.</summary>
+    /// <summary>The object before the operation as clients see it, with its <see cref="UserVersion"/>; null if it does not exist.</summary>
     public ObjectStat? Before { get; private set; }
 
     /// <summary>Whether a snapshot was created since the last change, so that the object must be cloned before it is modified.</summary>
@@ -47,7 +47,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         Id = id;
         _newestSnapshot = newestSnapshot;
         Stored = catalog.TryStat(pg, id, out ObjectStat stat) ? stat : null;
-        Before = Stored is { IsWhiteout: false } ? Stored : null;
+        Before = Stored is { IsWhiteout: false } ? stat with { Version = UserVersion.Get(catalog, pg, id, stat) } : null;
         Exists = Before is not null;
         Size = Before?.Size ?? 0;
         _data.Reset(Size);
@@ -187,7 +187,8 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     public IReadOnlyList<StoredRange> ListChangedRanges(ulong since) =>
         Before is { } before ? ObjectCloneQuery.ListChangesSince(catalog, pg, (Id, before), since) : [];
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredXattrs(ObjectId clone) => catalog.GetXattrs(pg, clone);
+    public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredXattrs(ObjectId clone) =>
+        [.. catalog.GetXattrs(pg, clone).Where(static x => x.Key != UserVersion.Xattr)];
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredOmap(ObjectId clone, int max) => catalog.GetOmapRange(pg, clone, null, max);
 
@@ -204,7 +205,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         _xattrs.TryGet(name, out ReadOnlyMemory<byte>? value) ? value : ToMemory(catalog.GetXattr(pg, Id, name));
 
     public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> GetXattrs() =>
-        _xattrs.GetRange(null, int.MaxValue, (_, _) => catalog.GetXattrs(pg, Id));
+        _xattrs.GetRange(null, int.MaxValue, (_, _) => GetStoredXattrs(Id));
 
     /// <returns>Null if the key does not exist.</returns>
     public ReadOnlyMemory<byte>? GetOmap(string key) =>

@@ -5,6 +5,7 @@ using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Log;
+using Cairn.Pg.Ops;
 using Cairn.Pg.RecoveryControl;
 using Cairn.Pg.Reservations;
 using Cairn.Pg.Writes;
@@ -213,12 +214,17 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
 
         var entry = new LogEntry(LogEntryKind.Modify, id, writeReplicator.NextVersion, stat.Version, default, pg.Now.UnixMs)
         {
-            Changes = new ObjectChanges([], hasXattrs: false, hasOmap: false),
+            Changes = new ObjectChanges([], hasXattrs: !stat.IsWhiteout, hasOmap: false),
         };
         var changes = new StoreTransaction();
         for (int i = obsolete.Length - 1; i >= 0; i--)
         {
             changes.Add(new RemoveObject(obsolete[i])); // Oldest first: each clone passes the data that it shares on to the next newer one.
+        }
+
+        if (!stat.IsWhiteout)
+        {
+            changes.Add(UserVersion.Preserve(pg.Catalog, pg.Id, id, stat, entry.Version));
         }
 
         Submit(entry, changes.Add(new SetVersion(id, entry.Version, stat.ModifiedUnixMs)), 0, 0);

@@ -1,0 +1,50 @@
+using System.Buffers;
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Binary;
+using Cairn.Objects.Transactions;
+
+namespace Cairn.Pg.Ops;
+
+/// <summary>
+/// The version that clients see: that of the object's last write. Snapshot trimming must advance the stored version, because recovery
+/// compares it. It therefore records the user version in a hidden xattr, which recovery, scrub and cloning treat like any other.
+/// </summary>
+/// <remarks>
+/// The xattr holds the stored version that it applies to, and then the user version, so a later write need not remove it. Source: Ceph,
+/// <c>object_info_t::user_version</c>.
+/// </remarks>
+internal static class UserVersion
+{
+    /// <summary>The name of the xattr. Clients cannot use an empty name.</summary>
+    public const string Xattr = "";
+
+    /// <param name="id">The object's head or one of its clones.</param>
+    public static Eversion Get(IObjectCatalog catalog, PgId pg, ObjectId id, in ObjectStat stat)
+    {
+        if (!stat.HasSnapshotHistory || catalog.GetXattr(pg, id, Xattr) is not { } value)
+        {
+            return stat.Version;
+        }
+
+        var reader = new ByteReader(value);
+        return Read(ref reader) == stat.Version ? Read(ref reader) : stat.Version;
+    }
+
+    /// <summary>Creates the change that keeps the object's user version when its stored version becomes <paramref name="next"/>.</summary>
+    public static SetXattr Preserve(IObjectCatalog catalog, PgId pg, ObjectId id, in ObjectStat stat, Eversion next)
+    {
+        var value = new ArrayBufferWriter<byte>();
+        Write(new ByteWriter(value), next);
+        Write(new ByteWriter(value), Get(catalog, pg, id, stat));
+        return new SetXattr(id, Xattr, value.WrittenMemory);
+    }
+
+    private static Eversion Read(ref ByteReader reader) => new(new Epoch(reader.ReadVarUInt32()), reader.ReadVarUInt());
+
+    private static void Write(ByteWriter writer, Eversion version)
+    {
+        writer.WriteVarUInt(version.Epoch.Value);
+        writer.WriteVarUInt(version.Version);
+    }
+}
