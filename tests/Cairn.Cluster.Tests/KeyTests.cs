@@ -68,7 +68,7 @@ public sealed class KeyTests
         using GrpcChannel channel = GrpcChannelFactory.Create(config.MonitorHosts[0], web.Identity, EntityType.Monitor);
         using AsyncServerStreamingCall<MapUpdate> maps = new MonitorService.MonitorServiceClient(channel).SubscribeMaps(new());
         await maps.ResponseStream.MoveNext();
-        await cluster.CairnAsync("auth", "issue", "client.web");
+        ErrorAssert.Mentions(await cluster.CairnAsync("auth", "issue", "client.web"), "revoked all", "client.web --keep-old");
         // If the write was delayed in transit, only a serving PG could determine that it is not a resend.
         CairnException failed = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Hang.Limit));
         Assert.Contains(failed.Status, (CairnStatus[])[CairnStatus.PermissionDenied, CairnStatus.OutcomeUnknown]);

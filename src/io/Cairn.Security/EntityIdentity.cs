@@ -8,8 +8,8 @@ using Cairn.Maps;
 namespace Cairn.Security;
 
 /// <summary>
-/// The identity of this process: its certificate, its private key, and the CAs it trusts. The name, key and generation are fixed for the
-/// life of the process. The certificate and the trusted CAs may change, so they are read again for each connection.
+/// The identity of this process: its certificate, its private key, and the CAs it trusts. The name is fixed for the life of the
+/// process, and so are a daemon's key and generation. Everything else may change, so it is read again for each connection.
 /// </summary>
 public sealed class EntityIdentity : IDisposable
 {
@@ -29,8 +29,7 @@ public sealed class EntityIdentity : IDisposable
         Credential credential, X509Certificate2 certificate, TrustedCas trustedCas, IdentityFiles? files, TimeProvider time)
     {
         Time = time;
-        Credential = credential;
-        _certificateState = new CertificateState(certificate);
+        _certificateState = new CertificateState(credential, certificate);
         _trustedCas = trustedCas;
         _files = files;
     }
@@ -44,7 +43,7 @@ public sealed class EntityIdentity : IDisposable
     public EntityName Name => Credential.Name;
 
     /// <summary>The credential in this entity's certificate.</summary>
-    public Credential Credential { get; }
+    public Credential Credential => _certificateState.Credential;
 
     /// <summary>The certificate, with its private key.</summary>
     public X509Certificate2 Certificate => _certificateState.Certificate;
@@ -161,7 +160,7 @@ public sealed class EntityIdentity : IDisposable
 
                 using ECDsa key = Certificate.GetECDsaPrivateKey()!;
                 // The old certificate is not disposed, because handshakes may still be using it.
-                _certificateState = new CertificateState(renewed.CopyWithPrivateKey(key));
+                _certificateState = new CertificateState(holder, renewed.CopyWithPrivateKey(key));
             }
 
             _trustedCas = trustedCas;
@@ -169,6 +168,44 @@ public sealed class EntityIdentity : IDisposable
         }
 
         Changed?.Invoke();
+    }
+
+    /// <summary>Rereads a client's files, and switches to the key and certificate in them if they are new and valid.</summary>
+    /// <returns>Whether the key changed. Existing connections still use the old one.</returns>
+    public bool TryReload()
+    {
+        if (_files is null || Name.Type != EntityType.Client)
+        {
+            return false;
+        }
+
+        X509Certificate2? certificate = null;
+        try
+        {
+            (certificate, TrustedCas trustedCas) = _files.Read();
+            lock (_gate)
+            {
+                trustedCas = _trustedCas.Merge(trustedCas);
+                Credential credential = Validate(Name, certificate, trustedCas, _files.CertificatePath, Time);
+                if (PemFile.HaveSameKey(certificate, Certificate) || credential.GetRevocationReason(_map) is not null)
+                {
+                    return false;
+                }
+
+                (_certificateState, _trustedCas, certificate) = (new CertificateState(credential, certificate), trustedCas, null);
+            }
+        }
+        catch (IdentityException)
+        {
+            return false; // The files may be in the middle of being replaced.
+        }
+        finally
+        {
+            certificate?.Dispose();
+        }
+
+        Changed?.Invoke();
+        return true;
     }
 
     /// <summary>
@@ -267,7 +304,7 @@ public sealed class EntityIdentity : IDisposable
         }
     }
 
-    private sealed record CertificateState(X509Certificate2 Certificate)
+    private sealed record CertificateState(Credential Credential, X509Certificate2 Certificate)
     {
         public SslStreamCertificateContext TlsContext { get; } = SslStreamCertificateContext.Create(Certificate, null, offline: true);
     }

@@ -75,6 +75,9 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
     /// <summary>Decides how a request is handled. Called in order of arrival.</summary>
     public Func<OsdOp, FakeOsdAction> ChooseAction { get; set; } = static _ => FakeOsdAction.Reply;
 
+    /// <summary>The key generation of the client that sent the latest request.</summary>
+    public uint ClientGeneration { get; private set; }
+
     public int Received => Volatile.Read(ref _received);
 
     private int _received;
@@ -93,6 +96,7 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
     {
         OsdOp op = ((OsdOpFrame)frame).Op;
         OsdMap map = Map!;
+        ClientGeneration = connection.Credential.Generation;
         bool isOurs = map.MapPg(op.Pg).ActingPrimary == _id;
         FakeOsdAction action = op.Backoff < _backoffs.GetValueOrDefault((op.Pg, null)) ? FakeOsdAction.BackOff
             : op.Backoff < _backoffs.GetValueOrDefault((op.Pg, op.Object)) ? FakeOsdAction.BackOffFromObject

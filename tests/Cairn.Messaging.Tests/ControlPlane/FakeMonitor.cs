@@ -80,6 +80,9 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     /// <summary>The map that OSDs have reported to it as the leader, and whether most OSDs follow it.</summary>
     public (OsdMap? Map, bool IsMajority) Confirmed { get; set; }
 
+    /// <summary>Whether it rejects subscribers whose certificates are revoked in <see cref="Map"/>.</summary>
+    public bool EnforcesRevocations { get; set; }
+
     /// <summary>The PG statistics that it reports.</summary>
     public List<PgStat> Pgs { get; } = [];
 
@@ -133,11 +136,16 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
         SubscribeMapsRequest request, IServerStreamWriter<MapUpdate> responseStream, ServerCallContext context)
     {
         await BeforeReply(context.CancellationToken);
+        if (EnforcesRevocations && context.GetPeerCredential().GetRevocationReason(Map) is { } reason)
+        {
+            throw new RpcException(new Status(StatusCode.PermissionDenied, reason));
+        }
+
         await context.WriteResponseHeadersAsync([]);
         using CancellationTokenRegistration registration = context.CancellationToken.Register(
             () => EndedSubscriptions.Writer.TryWrite(true));
         await Subscriptions.Writer.WriteAsync(request.HaveEpoch);
-        if (Map is { } first)
+        if (Map is { } first && first.Epoch.Value >= request.HaveEpoch)
         {
             await responseStream.WriteAsync(ToUpdate(first));
         }

@@ -22,6 +22,21 @@ public sealed class EntityIdentityTests : IDisposable
     }
 
     [Fact]
+    public void A_client_reloads_its_key_only_when_both_files_have_been_replaced()
+    {
+        EntityName name = EntityName.Client("web");
+        using EntityIdentity running = _cluster.IssueIdentity(name);
+        Assert.False(running.TryReload());
+        using EntityIdentity issued = _cluster.IssueIdentity(name);
+        string path = Path.Combine(_cluster.Directory, $"{name}.crt");
+        File.WriteAllText(path, running.Certificate.ExportCertificatePem());
+        Assert.False(running.TryReload());
+        File.WriteAllText(path, issued.Certificate.ExportCertificatePem());
+        Assert.True(running.TryReload());
+        Assert.Equal(issued.Certificate.Thumbprint, running.Certificate.Thumbprint);
+    }
+
+    [Fact]
     public void A_certificate_from_another_CA_is_rejected()
     {
         using TestCluster other = new();

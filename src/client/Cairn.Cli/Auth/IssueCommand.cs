@@ -59,7 +59,7 @@ internal sealed class IssueCommand
         EntityName entity = cli.Get(_request.Entity);
         string tlsDirectory = AuthCommands.GetTlsDirectory(cli);
         string target = cli.Get(_outputDirectory)?.FullName ?? tlsDirectory;
-        AuthView view = new(entity.ToString(), target);
+        IssueView view = new(entity.ToString(), target, RevokedPrevious: false);
         if (cli.Get(_ifNeeded)
             && HasValidCertificate(target, entity, cli.Get(_offline) ? null : await cli.Monitors.GetMapAsync(cancellationToken)))
         {
@@ -67,26 +67,36 @@ internal sealed class IssueCommand
             return;
         }
 
-        if (!await TryIssueLocallyAsync(cli, tlsDirectory, target, cancellationToken))
+        bool? revokedLocally = await TryIssueLocallyAsync(cli, tlsDirectory, target, cancellationToken);
+        if (revokedLocally is null)
         {
             await TokenCommands.RedeemAsync(
                 await _request.CreateTokenAsync(cli, TokenLifetime, cancellationToken), target, cli.Time, cancellationToken);
         }
 
-        cli.Show(view, output => output.WriteLine($"issued {target}/{entity}.crt and {entity}.key"));
+        view = view with { RevokedPrevious = revokedLocally ?? !cli.Get(_request.KeepOld) };
+        cli.Show(view, output =>
+        {
+            output.WriteLine($"issued {target}/{entity}.crt and {entity}.key");
+            output.WriteLine(view.RevokedPrevious
+                ? $"revoked all previous certificates for {entity}; any other host that uses one needs a join token from "
+                    + $"'cairn auth token {entity} --keep-old'"
+                : "no certificates were revoked");
+        });
     }
 
-    /// <returns>False if the key of the current CA is not on this host.</returns>
-    private async Task<bool> TryIssueLocallyAsync(Invocation cli, string tlsDirectory, string target, CancellationToken cancellationToken)
+    /// <returns>Whether the previous certificates were revoked, or null if the key of the current CA is not on this host.</returns>
+    private async Task<bool?> TryIssueLocallyAsync(Invocation cli, string tlsDirectory, string target, CancellationToken cancellationToken)
     {
         EntityName entity = cli.Get(_request.Entity);
         TrustedCas trustedCas = TrustedCas.Read(tlsDirectory);
         using ClusterCa? ca = cli.Get(_offline) ? ClusterCa.Open(tlsDirectory) : TryOpenCa(tlsDirectory, trustedCas.Current);
         if (ca is null)
         {
-            return false;
+            return null;
         }
 
+        uint? afterRevocation = null;
         uint generation = Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(target, entity));
         if (!cli.Get(_offline))
         {
@@ -98,12 +108,12 @@ internal sealed class IssueCommand
                 OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
                 if (monitorConnection.Identity.TrustedCas.Current.Subject != ca.Certificate.Subject)
                 {
-                    return false;
+                    return null;
                 }
 
                 Directory.CreateDirectory(target); // If the directory cannot be created, fail before anything is revoked.
-                generation = await RevokeOldCertificatesAsync(cli, monitorConnection, cancellationToken)
-                    ?? map.GetNextCertGeneration(entity.ToString());
+                afterRevocation = await RevokeOldCertificatesAsync(cli, monitorConnection, cancellationToken);
+                generation = afterRevocation ?? map.GetNextCertGeneration(entity.ToString());
             }
             else
             {
@@ -116,7 +126,7 @@ internal sealed class IssueCommand
         }
 
         ca.Issue(target, new Credential(entity, generation), cli.Time, cli.Get(_request.Hosts) ?? []);
-        return true;
+        return afterRevocation is not null;
     }
 
     /// <returns>The generation for the new certificate, or null if nothing was revoked.</returns>
@@ -214,3 +224,5 @@ internal sealed class IssueCommand
         }
     }
 }
+
+internal sealed record IssueView(string Entity, string TlsDirectory, bool RevokedPrevious);

@@ -35,6 +35,13 @@ internal static class TokenCommands
         {
             await AuthCommands.WarnIfUnknownAsync(cli, cli.Get(request.Entity), ct);
             string text = Prefix + Base64Url.EncodeToString((await request.CreateTokenAsync(cli, cli.Get(duration), ct)).ToByteArray());
+            if (!cli.Get(request.KeepOld))
+            {
+                await cli.Error.WriteLineAsync(
+                    $"cairn: redeeming this token will revoke all other certificates for {cli.Get(request.Entity)}; "
+                    + "to keep them valid, create a token with --keep-old instead");
+            }
+
             cli.Show(new TokenView(cli.Get(request.Entity).ToString(), text), output => output.WriteLine(text));
         });
     }

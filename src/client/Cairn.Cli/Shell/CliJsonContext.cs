@@ -90,6 +90,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<DiffExtentView>))]
 [JsonSerializable(typeof(RestoreResultView))]
 [JsonSerializable(typeof(SnapshotScheduleView))]
+[JsonSerializable(typeof(IssueView))]
 [JsonSerializable(typeof(TokenView))]
 [JsonSerializable(typeof(TransferView))]
 [JsonSerializable(typeof(WaitResultView))]

@@ -48,7 +48,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         _sessions = new SessionTable(this, connector, logger);
         _batcher = new SendBatcher(_lock, connector, _ops);
         _stalls = new StallDetector(logger);
-        _revocation = new RevocationWatchdog(connector.Options.Identity.Credential);
+        _revocation = new RevocationWatchdog(() => connector.Options.Identity.Credential);
         _logger = logger;
         ClientId = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
         _sender = new OpSender(ClientId, _ops, _sessions, _batcher, connector.Time);
@@ -465,6 +465,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 }
             }
 
+            _revocation.CloseOutdatedConnections(_sessions.All);
             revoked = _revocation.AbandonExpiredOps(_map, _ops, now);
             _stalls.Check(_ops.All, now, DescribeWaitReason);
             AdmitWaitingOps(); // This comes after the timeouts, so that no expired operation is admitted.

@@ -27,6 +27,9 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
     /// <summary>Whether this incarnation of the OSD is no longer in the map, so that the session must not reconnect.</summary>
     public bool IsRetired { get; set; }
 
+    /// <summary>Whether the connection, or the one being established, may use a certificate that has since been replaced.</summary>
+    public bool HasOldCertificate { get; set; }
+
     /// <summary>Whether the connection is holding operations for a batch.</summary>
     public bool HoldsOps { get; set; }
 

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Configuration;
 using Microsoft.Extensions.Logging;
 
@@ -23,6 +24,9 @@ internal static partial class ControlPlaneLog
 
     [LoggerMessage(2107, LogLevel.Warning, "cannot save the new certificates; they will be lost when this process exits: {Reason}")]
     public static partial void CertificateNotSaved(ILogger logger, string reason);
+
+    [LoggerMessage(2108, LogLevel.Information, "found a new key and certificate for {Entity}; reconnecting with them")]
+    public static partial void KeyReloaded(ILogger logger, EntityName entity);
 
     [LoggerMessage(2104, LogLevel.Error,
         "monitor {Address} has lost map history or belongs to another cluster: {Reason}. "

@@ -16,7 +16,8 @@ internal sealed class MonitorSelector : IDisposable
     private readonly Lock _gate = new();
     private readonly EntityIdentity _identity;
     private readonly List<Monitor> _opened = [];
-    private readonly Monitor[] _configured;
+    private readonly List<Monitor> _retired = [];
+    private Monitor[] _configured;
     private Monitor[] _members;
     private Monitor _current;
     private uint _version;
@@ -93,11 +94,25 @@ internal sealed class MonitorSelector : IDisposable
         }
     }
 
+    /// <summary>Opens new channels, because a connection keeps the certificate that it was established with.</summary>
+    public void Reconnect()
+    {
+        lock (_gate)
+        {
+            _retired.AddRange(_opened); // They stay open, because calls may still be in flight.
+            _opened.Clear();
+            _configured = [.. _configured.Select(m => GetOrConnect(m.Address))];
+            _members = [.. _members.Select(m => GetOrConnect(m.Address))];
+            _current = GetOrConnect(_current.Address);
+        }
+    }
+
     public void Dispose()
     {
         lock (_gate)
         {
             _opened.ForEach(static m => m.Channel.Dispose());
+            _retired.ForEach(static m => m.Channel.Dispose());
         }
     }
 

@@ -40,6 +40,7 @@ public sealed class MonitorSession : IAsyncDisposable
     private readonly LogThrottle _divergenceLogThrottle = new();
     private volatile bool _hasResponse;
     private volatile bool _hasTriedRenewal;
+    private long? _keyReadMs;
     private Task _subscription = Task.CompletedTask;
     private Task _renewals = Task.CompletedTask;
 
@@ -221,7 +222,7 @@ public sealed class MonitorSession : IAsyncDisposable
             {
                 MonitorException lost = e as MonitorException ?? ToMonitorException((RpcException)e);
                 LogSubscriptionFailure(lost);
-                if (!IsTransient(lost.Status) && !wasAuthorized)
+                if (!TryReloadKey() && !IsTransient(lost.Status) && !wasAuthorized)
                 {
                     Fault = lost;
                     return;
@@ -259,6 +260,29 @@ public sealed class MonitorSession : IAsyncDisposable
         Fsid = ByteString.CopyFrom(_fsid.ToByteArray(bigEndian: true)),
         Newest = newest,
     };
+
+    /// <summary>
+    /// Switches to a new key if an administrator has installed one. Any failure is a reason to look, because a certificate that is rejected
+    /// in the TLS handshake looks like an unreachable monitor.
+    /// </summary>
+    private bool TryReloadKey()
+    {
+        long nowMs = Time.GetMonotonicMs();
+        if (nowMs - _keyReadMs < MaxBackoff.TotalMilliseconds)
+        {
+            return false;
+        }
+
+        _keyReadMs = nowMs;
+        if (!_identity.TryReload())
+        {
+            return false;
+        }
+
+        ControlPlaneLog.KeyReloaded(_logger, _identity.Name);
+        _ring.Reconnect();
+        return true;
+    }
 
     private void UpdateMonitorsAndTrustedCas(OsdMap? map)
     {
