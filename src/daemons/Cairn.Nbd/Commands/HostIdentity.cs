@@ -19,13 +19,15 @@ internal sealed record HostIdentity(string Id, string? Warning)
     /// <exception cref="ConfigException">This host has no key of its own.</exception>
     public static HostIdentity Select(string host, Func<string, bool> hasKey, bool wasUpgraded)
     {
+        // The commands are joined with && because the log puts a message on one line.
         string create = $"To create client.{host} for the volumes in POOL, run on a host that has the administrator's key:\n"
-            + $"  cairn auth add client.{host} mon \"profile volumes pool=POOL\" osd \"profile volumes pool=POOL\"\n"
+            + $"  cairn auth add client.{host} mon \"profile volumes pool=POOL\" osd \"profile volumes pool=POOL\" &&\n"
             + $"  cairn auth token client.{host}\n"
             + "Then run on this host, with the token that was printed:\n"
-            + "  cairn auth join TOKEN\n"
-            + $"  echo CAIRN_ID={host} >>/etc/default/cairn-nbd\n"
-            + "  systemctl restart cairn-nbd";
+            + "  cairn auth join TOKEN &&\n"
+            + $"  echo CAIRN_ID={host} >>/etc/default/cairn-nbd &&\n"
+            + "  systemctl restart cairn-nbd\n"
+            + "See 'Attach a volume to a host' in volumes.md.";
         if (wasUpgraded && hasKey("admin"))
         {
             return new HostIdentity(
