@@ -18,10 +18,10 @@ namespace Cairn.Client;
 public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposable, IDisposable
 {
     private readonly ILogger _logger;
-    private readonly EntityIdentity _identity;
+    private readonly EntityIdentity? _identity;
     private readonly bool _ownsIdentity;
     private readonly OsdObjecter _objecter;
-    private readonly ClientMetrics _metrics;
+    private readonly ClientMetrics? _metrics;
     private readonly Lock _lock = new();
     private bool _isSubscribed;
     private bool _isDisposed;
@@ -42,12 +42,13 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
 
         Config = options.LoadConfig();
         _ownsIdentity = options.SharedIdentity is null;
-        _identity = options.SharedIdentity ?? options.LoadIdentity(Config);
+        _identity = options.Simulated is null ? options.SharedIdentity ?? options.LoadIdentity(Config) : null;
+        ClientEnvironment = options.Simulated ?? new SystemEnvironment(DataPlaneOptions.From(Config, _identity!));
         _logger = options.LoggerFactory.CreateLogger<CairnClient>();
-        Monitors = new MonitorSession(Config, _identity, _logger);
-        _objecter = new OsdObjecter(
-            ObjecterOptions.From(Config), new DataConnector(DataPlaneOptions.From(Config, _identity)), _logger);
-        _metrics = new ClientMetrics(_objecter);
+        Monitors = ClientEnvironment.CreateMonitorSession(Config, _logger);
+        _objecter = new OsdObjecter(ObjecterOptions.From(Config), ClientEnvironment, _logger);
+        // A meter is global to the process, so it would keep a simulated client alive after it is killed.
+        _metrics = options.Simulated is null ? new ClientMetrics(_objecter) : null;
     }
 
     /// <summary>
@@ -58,9 +59,13 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
     internal Configuration.CairnConfig Config { get; }
 
     /// <summary>The client's identity. Its certificate is renewed for as long as the client is connected.</summary>
-    internal EntityIdentity Identity => _identity;
+    internal EntityIdentity Identity => _identity ?? throw new InvalidOperationException("a simulated client has no certificate");
 
-    internal TimeProvider Time => _identity.Time;
+    internal IClientEnvironment ClientEnvironment { get; }
+
+    internal TimeProvider Time => ClientEnvironment.Time;
+
+    internal string HostName => ClientEnvironment.HostName;
 
     /// <summary>The latest map received, or null before the first one.</summary>
     internal OsdMap? LatestMap => _objecter.Map;
@@ -69,7 +74,7 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
     internal OsdMap Map => _objecter.Map!;
 
     /// <summary>The session with the monitors, for calls other than <see cref="ExecuteCommandAsync"/>.</summary>
-    internal MonitorSession Monitors { get; private set; }
+    internal IMonitorSession Monitors { get; private set; }
 
     /// <summary>Creates a client and connects it immediately. This suits applications that cannot work without the cluster.</summary>
     /// <param name="options">The cluster's address and the client's identity.</param>
@@ -134,12 +139,12 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
             return;
         }
 
-        _metrics.Dispose();
+        _metrics?.Dispose();
         await Monitors.DisposeAsync().NoContext();
         await _objecter.DisposeAsync().NoContext();
         if (_ownsIdentity)
         {
-            _identity.Dispose();
+            _identity?.Dispose();
         }
     }
 
@@ -207,12 +212,12 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
         // Poll at short intervals to detect a rejected subscription promptly.
         while (!first.IsCompleted && Monitors.Fault is null && Time.GetElapsedTime(started) < limit)
         {
-            await Task.WhenAny(first, Task.Delay(TimeSpan.FromMilliseconds(50), Time, cancellationToken)).NoContext();
+            await Task.WhenAny(first, Task.Delay(TimeSpan.FromMilliseconds(50), Time, cancellationToken).Combinable()).NoContext();
         }
 
         if (!first.IsCompleted)
         {
-            await abort.CancelAsync().NoContext(); // Cancel the wait, which is being abandoned.
+            await abort.CancelNoContext(); // Cancel the wait, which is being abandoned.
             throw Monitors.Fault is { } fault
                 ? MonitorErrorTranslator.Translate(fault)
                 : new CairnException(
@@ -230,13 +235,13 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
     /// </summary>
     private async Task SubscribeToMapsAsync()
     {
-        MonitorSession? refused = null;
+        IMonitorSession? refused = null;
         lock (_lock)
         {
             if (_isSubscribed && Monitors.Fault is not null)
             {
                 refused = Monitors;
-                Monitors = new MonitorSession(Config, _identity, _logger);
+                Monitors = ClientEnvironment.CreateMonitorSession(Config, _logger);
                 _isSubscribed = false;
             }
 

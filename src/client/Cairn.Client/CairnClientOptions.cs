@@ -76,6 +76,9 @@ public sealed record CairnClientOptions
     /// <summary>The identity of the daemon that the client runs in. The daemon keeps ownership of it.</summary>
     internal EntityIdentity? SharedIdentity { get; init; }
 
+    /// <summary>A simulated environment, which replaces the certificate and <see cref="Time"/>. If null, the real one is used.</summary>
+    internal IClientEnvironment? Simulated { get; init; }
+
     /// <summary>Creates options that refer to a configuration file.</summary>
     /// <param name="configFile">The path of the file, such as <c>/etc/cairn/cairn.conf</c>.</param>
     /// <param name="entity">The client's entity name, such as <c>client.web</c>.</param>

@@ -1,4 +1,6 @@
+using System.Runtime.CompilerServices;
 using Cairn.Client.Objecter;
+using Cairn.Objects;
 using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
@@ -17,8 +19,7 @@ public sealed partial class PoolContext
     /// <param name="cancellationToken">Cancels the listing.</param>
     /// <returns>The objects, read page by page.</returns>
     public IAsyncEnumerable<ListedObject> ListObjectsAsync(CancellationToken cancellationToken = default) =>
-        Scanner.ListAsync(after => new ListObjectsOp(after, ListPageObjects, Namespace) { Snapshot = _snapshot }, cancellationToken)
-            .Select(static found => new ListedObject(found.Name, found.Namespace));
+        ListAsync(Namespace, cancellationToken);
 
     /// <summary>
     /// Like <see cref="ListObjectsAsync"/>, for all namespaces. Not supported at a snapshot, because each namespace has its own snapshots.
@@ -26,7 +27,16 @@ public sealed partial class PoolContext
     /// <param name="cancellationToken">Cancels the listing.</param>
     /// <returns>The objects, read page by page.</returns>
     public IAsyncEnumerable<ListedObject> ListAllObjectsAsync(CancellationToken cancellationToken = default) => Snapshot is null
-        ? Scanner.ListAsync(static after => new ListObjectsOp(after, ListPageObjects, null), cancellationToken)
-            .Select(static found => new ListedObject(found.Name, found.Namespace))
+        ? ListAsync(nspace: null, cancellationToken)
         : throw new InvalidOperationException("cannot list all namespaces at a snapshot: a snapshot belongs to a single namespace");
+
+    // The LINQ operators on asynchronous sequences cannot be used, because they resume on the caller's synchronization context.
+    private async IAsyncEnumerable<ListedObject> ListAsync(string? nspace, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        await foreach (ObjectId found in Scanner.ListAsync(
+            after => new ListObjectsOp(after, ListPageObjects, nspace) { Snapshot = _snapshot }, cancellationToken).NoContext())
+        {
+            yield return new ListedObject(found.Name, found.Namespace);
+        }
+    }
 }

@@ -167,7 +167,7 @@ public sealed class StripedObject(PoolContext pool, string name)
         try
         {
             StripedInfo info = await snapshotObject.StatAsync(cancellationToken).NoContext();
-            await using Stream content = await snapshotObject.OpenReadAsync(cancellationToken).NoContext();
+            using Stream content = await snapshotObject.OpenReadAsync(cancellationToken).NoContext();
             StripedWriter writer = new(pool, _stripes, name, PlainBytesMax, progress: null) { ReplacesXattrs = true };
             await WriteAndCleanUpAsync(writer, content, info.Xattrs, cancellationToken).NoContext();
         }

@@ -23,7 +23,7 @@ internal sealed partial class FakeCluster : IAsyncDisposable
         Osds = [.. Enumerable.Range(0, osds).Select(i => new FakeOsd(i, Objects, OptionsOf(EntityName.Osd(i), mode)))];
         Objecter = new OsdObjecter(
             options ?? new ObjecterOptions(),
-            new DataConnector(OptionsOf(EntityName.Client("admin"), clientMode ?? mode)),
+            new SystemEnvironment(OptionsOf(EntityName.Client("admin"), clientMode ?? mode)),
             NullLogger.Instance);
         Map = CreateInitialMap();
         Pool = new PoolContext(Objecter, new PoolHandle(Map, Map.Pools[PoolId]), "", this);

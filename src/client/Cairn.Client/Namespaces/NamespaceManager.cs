@@ -38,7 +38,7 @@ internal sealed class NamespaceManager(CairnClient client, PoolContext pool, str
         Epoch observedEpoch, bool share, IReadOnlyList<string> names, CancellationToken cancellationToken, bool shares = false)
     {
         Command command = TakeoverProtocol.CreateAcquireCommand(
-            _id, observedEpoch, Entity, client.Id, Environment.MachineName, share, endpoint, shares);
+            _id, observedEpoch, Entity, client.Id, client.HostName, share, endpoint, shares);
         Epoch since = await SubmitChangeAsync(command, cancellationToken).NoContext();
         return (since, await pool.FindObjectsAsync(names, cancellationToken).NoContext());
     }

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Security.Cryptography;
 using Cairn.Maps;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
@@ -41,18 +40,18 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     private bool _isDisposed;
     private bool _hasDivergentHistory;
 
-    public OsdObjecter(ObjecterOptions options, DataConnector connector, ILogger logger)
+    public OsdObjecter(ObjecterOptions options, IClientEnvironment environment, ILogger logger)
     {
         _options = options;
         _ops = new InFlightOpTable(options);
-        _sessions = new SessionTable(this, connector, logger);
-        _batcher = new SendBatcher(_lock, connector, _ops);
+        _sessions = new SessionTable(this, environment, logger);
+        _batcher = new SendBatcher(_lock, environment, _ops);
         _stalls = new StallDetector(logger);
-        _revocation = new RevocationWatchdog(() => connector.Options.Identity.Credential);
+        _revocation = new RevocationWatchdog(() => environment.Credential);
         _logger = logger;
-        ClientId = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
-        _sender = new OpSender(ClientId, _ops, _sessions, _batcher, connector.Time);
-        Time = connector.Time;
+        ClientId = environment.NextRandom();
+        _sender = new OpSender(ClientId, _ops, _sessions, _batcher, environment.Time);
+        Time = environment.Time;
         TimeSpan tick = TimeSpan.FromMilliseconds(TickMs);
         _timer = Time.CreateTimer(static state => ((OsdObjecter)state!).Tick(), this, tick, tick);
     }
@@ -107,7 +106,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 next = _nextMap.Task;
             }
 
-            await next.WaitAsync(cancellationToken).NoContext();
+            await next.Combinable().WaitAsync(cancellationToken).NoContext();
         }
     }
 
@@ -207,7 +206,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
     }
 
-    internal void OnConnected(OsdSession session, DataConnection connection)
+    internal void OnConnected(OsdSession session, IDataConnection connection)
     {
         lock (_lock)
         {
@@ -234,7 +233,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
     }
 
-    internal void OnClosed(OsdSession session, DataConnection connection, Exception? reason)
+    internal void OnClosed(OsdSession session, IDataConnection connection, Exception? reason)
     {
         lock (_lock)
         {
@@ -296,7 +295,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         List<PendingOp> pending;
-        List<DataConnection> connections;
+        List<IDataConnection> connections;
         lock (_lock)
         {
             if (_isDisposed)
@@ -307,7 +306,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             _isDisposed = true;
             pending = [.. _ops.All];
             pending.ForEach(_ops.Remove);
-            connections = [.. _sessions.All.Select(s => s.Connection).OfType<DataConnection>()];
+            connections = [.. _sessions.All.Select(s => s.Connection).OfType<IDataConnection>()];
             _nextMap.SetResult();
         }
 
@@ -418,10 +417,15 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         {
             if (!TrySend(next))
             {
-                // Fail it outside the lock, because its continuation may submit another operation.
-                ThreadPool.UnsafeQueueUserWorkItem(static op => op.Fail(CreatePoolNotFoundError(op)), next, preferLocal: false);
+                _ = FailOutsideLockAsync(next); // Its continuation may submit another operation.
             }
         }
+    }
+
+    private static async Task FailOutsideLockAsync(PendingOp op)
+    {
+        await YieldNoContext();
+        op.Fail(CreatePoolNotFoundError(op));
     }
 
     private static PoolNotFoundException CreatePoolNotFoundError(PendingOp op) => new($"pool {op.Pool} does not exist");

@@ -22,7 +22,7 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
     public Epoch UpFrom { get; } = upFrom;
 
     /// <summary>The connection, or null while connecting.</summary>
-    public DataConnection? Connection { get; set; }
+    public IDataConnection? Connection { get; set; }
 
     /// <summary>Whether this incarnation of the OSD is no longer in the map, so that the session must not reconnect.</summary>
     public bool IsRetired { get; set; }
@@ -47,7 +47,12 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
 
     public void ResetReconnectDelay() => _backoffMs = MinBackoffMs;
 
-    void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
+    void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload) => OnFrame(frame, payload);
+
+    void IFrameHandler.OnClosed(DataConnection connection, Exception? reason) => OnClosed(connection, reason);
+
+    /// <inheritdoc cref="IFrameHandler.OnFrame"/>
+    public void OnFrame(Frame frame, PooledBuffer payload)
     {
         switch (frame)
         {
@@ -65,5 +70,6 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
         }
     }
 
-    void IFrameHandler.OnClosed(DataConnection connection, Exception? reason) => objecter.OnClosed(this, connection, reason);
+    /// <inheritdoc cref="IFrameHandler.OnClosed"/>
+    public void OnClosed(IDataConnection connection, Exception? reason) => objecter.OnClosed(this, connection, reason);
 }

@@ -160,7 +160,7 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     {
         if (Interlocked.Decrement(ref _pendingCount) == 0)
         {
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false); // The sender may hold locks.
+            this.QueueNoContext(); // The sender may hold locks.
         }
     }
 

@@ -9,12 +9,12 @@ namespace Cairn.Client.Objecter;
 /// have completed, or for one millisecond.
 /// </summary>
 /// <param name="gate">The objecter's lock, which guards all state of this class.</param>
-internal sealed class SendBatcher(Lock gate, DataConnector connector, InFlightOpTable ops) : IDeferredSender
+internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InFlightOpTable ops) : IDeferredSender
 {
     /// <summary>A batch of this size gains nothing from growing further.</summary>
     private const int MaxBatchSize = 64;
 
-    private readonly AdaptiveBatchPolicy _adaptiveBatchPolicy = new(connector.Time.TimestampFrequency);
+    private readonly AdaptiveBatchPolicy _adaptiveBatchPolicy = new(environment.Time.TimestampFrequency);
     private readonly List<OsdSession> _sessions = [];
     private bool _isDeferring;
     private bool _canDefer;
@@ -61,7 +61,7 @@ internal sealed class SendBatcher(Lock gate, DataConnector connector, InFlightOp
 
         if (!_isDeferring)
         {
-            if (!connector.TryDeferSends(this))
+            if (!environment.TryDeferSends(this))
             {
                 return false;
             }
@@ -84,7 +84,7 @@ internal sealed class SendBatcher(Lock gate, DataConnector connector, InFlightOp
     {
         if (op.IsSmallWrite)
         {
-            _adaptiveBatchPolicy.OnReply(op.SubmittedAt, connector.Time.GetTimestamp());
+            _adaptiveBatchPolicy.OnReply(op.SubmittedAt, environment.Time.GetTimestamp());
         }
     }
 }

@@ -1,4 +1,3 @@
-using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
@@ -11,7 +10,7 @@ namespace Cairn.Client.Objecter;
 /// The OSD sessions, one for each OSD that operations are sent to. A session connects on first use, and reconnects until the map shows the
 /// OSD as down or restarted. The objecter's lock guards everything except connecting.
 /// </summary>
-internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector, ILogger logger)
+internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment environment, ILogger logger)
 {
     private readonly Dictionary<OsdId, OsdSession> _sessions = [];
     private readonly CancellationTokenSource _stopping = new();
@@ -58,10 +57,10 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
     public void Connect(OsdSession session) => _ = ConnectAsync(session);
 
     /// <summary>Closes the connections and stops connecting. Must not be called under the lock.</summary>
-    public async Task CloseAsync(IReadOnlyList<DataConnection> connections)
+    public async Task CloseAsync(IReadOnlyList<IDataConnection> connections)
     {
-        await _stopping.CancelAsync().NoContext();
-        foreach (DataConnection connection in connections)
+        await _stopping.CancelNoContext();
+        foreach (IDataConnection connection in connections)
         {
             connection.Close();
         }
@@ -72,13 +71,12 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
     private async Task ConnectAsync(OsdSession session)
     {
         // Callers hold the lock.
-        await Task.Yield();
+        await YieldNoContext();
         while (!_stopping.IsCancellationRequested && !session.IsRetired)
         {
             try
             {
-                objecter.OnConnected(session, await connector.ConnectAsync(
-                    session.Address, EntityName.Osd(session.Osd.Value), session, _stopping.Token).NoContext());
+                objecter.OnConnected(session, await environment.ConnectAsync(session, _stopping.Token).NoContext());
                 return;
             }
             catch (HandshakeException e) when (e.Reason is HandshakeFailure.WrongMode or HandshakeFailure.WrongVersion)
@@ -106,7 +104,7 @@ internal sealed class SessionTable(OsdObjecter objecter, DataConnector connector
                 return;
             }
 
-            await Task.Delay(TimeSpan.FromMilliseconds(session.GetNextReconnectDelayMs()), connector.Time).NoContext();
+            await Task.Delay(TimeSpan.FromMilliseconds(session.GetNextReconnectDelayMs()), environment.Time).NoContext();
         }
     }
 }

@@ -18,7 +18,7 @@ namespace Cairn.Messaging.ControlPlane;
 /// forward requests to the leader as needed. If one fails, the next is tried. If one is slow to respond, the request is also sent to the
 /// next, and the first reply wins.
 /// </summary>
-public sealed class MonitorSession : IAsyncDisposable
+public sealed class MonitorSession : IMonitorSession
 {
     // Longer than most replies take. A hung monitor would never reply.
     private static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(500);

@@ -15,7 +15,7 @@ namespace Cairn.Messaging.DataPlane;
 /// in as few system calls as possible. An event loop receives frames and calls the handler. Frames arrive in the order in which they were
 /// sent, or the connection is closed.
 /// </summary>
-public sealed class DataConnection : IFrameSink, ILoopWorkItem
+public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
 {
     private const int FrameOverheadBytes = 256;
 

@@ -103,7 +103,7 @@ public sealed class EventLoop
     {
         if (IsRunningContinuation || CurrentLoop?._continuations.TryAdd(continuation) != true)
         {
-            ThreadPool.UnsafeQueueUserWorkItem(continuation, preferLocal: false);
+            continuation.QueueNoContext();
         }
     }
 
