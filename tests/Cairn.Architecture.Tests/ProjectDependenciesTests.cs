@@ -58,6 +58,7 @@ public sealed class ProjectDependenciesTests
     }
 
     [Fact]
-    public void The_simulation_references_only_core_projects() =>
-        Assert.Empty(ProjectFile.GetReferences(ProjectFile.FindProjects("tests")["Cairn.Simulation"]).Except(ProjectDependencies.Core));
+    public void The_simulation_references_only_the_core_and_the_client_library() => Assert.Empty(
+        ProjectFile.GetReferences(ProjectFile.FindProjects("tests")["Cairn.Simulation"])
+            .Except(ProjectDependencies.Core).Except(["Cairn.Client", "Cairn.Messaging"]));
 }

@@ -17,12 +17,16 @@ public sealed class SeedTests(SeedTests.SimulationRuns simulationRuns) : IClassF
     }
 
     [Fact]
-    public void The_same_seed_gives_the_same_run()
+    public void The_same_seed_gives_the_same_trace_even_while_other_runs_are_in_progress()
     {
-        SimulationResult first = Simulation.Run(7, Scenario.FromSeed(7));
-        SimulationResult second = Simulation.Run(7, Scenario.FromSeed(7));
-        Assert.Equal(first.Trace.Checksum, second.Trace.Checksum);
-        Assert.Equal(first.Events, second.Events);
+        ulong[] seeds = [.. Enumerable.Range(1, 100).Select(static s => (ulong)s).Where(s => Scenario.FromSeed(s).Snapshots is not null)];
+        Assert.All(seeds.Take(2), static seed =>
+        {
+            var runs = new SimulationResult[2];
+            Parallel.For(0, runs.Length, i => runs[i] = Simulation.Run(seed, Scenario.FromSeed(seed), traceLines: int.MaxValue));
+            Assert.Equal(runs[0].Trace.Lines, runs[1].Trace.Lines);
+            Assert.Equal(runs[0].Events, runs[1].Events);
+        });
     }
 
     [Fact]

@@ -15,14 +15,8 @@ public sealed record Scenario
 
     public required IWorkload Workload { get; init; }
 
-    /// <summary>An additional workload of hosts that take over a volume from each other, or null.</summary>
-    public IWorkload? Volumes { get; init; }
-
     /// <summary>A workload that writes to objects while snapshots are created, or null.</summary>
     public SnapshotWorkload? Snapshots { get; init; }
-
-    /// <summary>A workload of volumes that are cloned from each other, or null.</summary>
-    public CloneWorkload? Clones { get; init; }
 
     public required IReadOnlyList<IFault> Faults { get; init; }
 
@@ -81,11 +75,9 @@ public sealed record Scenario
         scenario = random.NextBool(0.15) ? WithShortLog(scenario, random) : scenario;
         return scenario with
         {
-            Cluster = WithMapTrimming(scenario.Cluster, random),
+            Cluster = WithMapTrimming(scenario.Cluster, random) with { ResetShare = random.NextBool(0.6) ? 0.2 : 0 },
             Faults = isDisaster ? scenario.Faults : [.. scenario.Faults, .. CreateAuthFaults(new SeededRandom(seed ^ 0x2e70ced), limits)],
-            Volumes = CreateVolumeWorkload(new SeededRandom(seed ^ 0x40115705), isDisaster),
             Snapshots = CreateSnapshotWorkload(new SeededRandom(seed ^ 0x54a95407), isDisaster),
-            Clones = isDisaster ? null : CreateCloneWorkload(new SeededRandom(seed ^ 0xc10e5), limits),
         };
     }
 
@@ -112,23 +104,11 @@ public sealed record Scenario
         return faults.Where(f => limits.Faults.Count == 0 ? random.NextBool(0.08) : limits.Faults.Contains(f.GetType().Name));
     }
 
-    private static VolumeTakeoverWorkload? CreateVolumeWorkload(SeededRandom random, bool isDisaster) => isDisaster || random.NextBool(0.6)
-        ? null
-        : new VolumeTakeoverWorkload(
-            hosts: (int)random.NextInRange(2, 4), objects: (int)random.NextInRange(4, 16),
-            meanOwnershipUs: random.NextInRange(500_000, 4_000_000));
-
     private static SnapshotWorkload? CreateSnapshotWorkload(SeededRandom random, bool isDisaster) => isDisaster || random.NextBool(0.5)
         ? null
         : new SnapshotWorkload(
             writers: (int)random.NextInRange(1, 3), objects: (int)random.NextInRange(2, 8),
             meanGapUs: random.NextInRange(300_000, 4_000_000));
-
-    private static CloneWorkload? CreateCloneWorkload(SeededRandom random, ScenarioOverrides limits)
-    {
-        bool drawn = random.NextBool(0.15);
-        return limits.Clones ?? drawn ? new CloneWorkload(objects: (int)random.NextInRange(4, 10)) : null;
-    }
 
     /// <summary>Shortens the PG logs, so that PGs must reject requests that they may no longer remember.</summary>
     private static Scenario WithShortLog(Scenario scenario, SeededRandom random)

@@ -13,9 +13,6 @@ public sealed record ScenarioOverrides
     /// <summary>Whether all scenarios are disasters or none is.</summary>
     public bool? Disaster { get; init; }
 
-    /// <summary>Whether all scenarios except disasters have clones or none has.</summary>
-    public bool? Clones { get; init; }
-
     /// <summary>The simulated duration of the fault phase, in seconds.</summary>
     public int? Seconds { get; init; }
 
@@ -24,6 +21,5 @@ public sealed record ScenarioOverrides
         Osds is { } osds ? FormattableString.Invariant($" --osds {osds}") : "",
         Faults.Count > 0 ? $" --faults {string.Join(',', Faults)}" : "",
         Disaster is { } disaster ? $" --disasters {(disaster ? "all" : "none")}" : "",
-        Clones is { } clones ? $" --clones {(clones ? "all" : "none")}" : "",
         Seconds is { } seconds ? FormattableString.Invariant($" --seconds {seconds}") : "");
 }

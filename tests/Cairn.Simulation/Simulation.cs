@@ -4,6 +4,7 @@ using Cairn.Maps;
 using Cairn.Pg;
 using Cairn.Pg.Info;
 using Cairn.Simulation.Checkers;
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Faults;
 using Cairn.Simulation.History;
@@ -46,7 +47,7 @@ public sealed class Simulation
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
-            // Any exception from the core would have crashed a daemon.
+            // Any exception from the product would have crashed a daemon or an application.
             simulation._violations.Add(new Violation("no daemon crashes", e.ToString()));
         }
 
@@ -70,9 +71,7 @@ public sealed class Simulation
             fault.Start(_simCluster, _random.Fork(), faultsEnd);
         }
 
-        _scenario.Volumes?.Start(_simCluster, _random.Fork(), PoolId, faultsEnd + 2_000_000);
         _scenario.Snapshots?.Start(_simCluster, _random.Fork(), PoolId, faultsEnd + 2_000_000);
-        _scenario.Clones?.Start(_simCluster, _random.Fork(), PoolId, faultsEnd + 2_000_000);
         RunUntil(faultsEnd);
         _simCluster.Trace("faults ended");
         foreach (IFault fault in _scenario.Faults)
@@ -95,9 +94,7 @@ public sealed class Simulation
         RunUntil(_simCluster.Events.NowUs + 5_000_000);
         _violations.AddRange(new CorruptionChecker().Check(_simCluster));
         _scenario.Workload.Finish(_simCluster, PoolId);
-        _scenario.Volumes?.Finish(_simCluster, PoolId);
         _scenario.Snapshots?.Finish(_simCluster, PoolId);
-        _scenario.Clones?.Finish(_simCluster, PoolId);
         if (!RunUntilStable(_simCluster.Events.NowUs + _scenario.CleanWithinUs))
         {
             return;
@@ -127,11 +124,6 @@ public sealed class Simulation
             yield return snapshots;
         }
 
-        if (_scenario.Clones is { } clones)
-        {
-            yield return clones;
-        }
-
         yield return new SnapshotTrimChecker();
         yield return _replicas;
         yield return new ReplicaChecker();
@@ -152,7 +144,7 @@ public sealed class Simulation
         while (_simCluster.Events.NowUs < untilUs)
         {
             RunUntil(_simCluster.Events.NowUs + 500_000);
-            bool isStable = _simCluster.IsClean && _simCluster.Clients.All(static c => c.PendingCount == 0)
+            bool isStable = _simCluster.IsClean && _simCluster.Clients.All(static c => c.UnfinishedTasks == 0)
                 && _simCluster.Operations.Count > 0
                 && _simCluster.Monitor.Map.GetLastTrimEpoch(PoolId) == Epoch.None;
             stableChecks = isStable ? stableChecks + 1 : 0;
@@ -186,12 +178,14 @@ public sealed class Simulation
             _simCluster.Trace($"pg {waiting.Pg} {waiting.State} on {waiting.ReportedBy}: {waiting.WaitingOps} operations are waiting");
         }
 
-        foreach (SimClient client in _simCluster.Clients.Where(static c => c.PendingCount > 0))
+        foreach (ClientProcess client in _simCluster.Clients.Where(static c => c.UnfinishedTasks > 0))
         {
+            IEnumerable<Operation> unanswered =
+                _simCluster.Operations.ByObject.SelectMany(static o => o.Value).Where(o => o.Client == client.Number && !o.IsAnswered);
             _violations.Add(new Violation("operations are answered", string.Create(
                 CultureInfo.InvariantCulture,
-                $"client.{client.Number} is still waiting for {client.PendingCount} replies: "
-                + $"{string.Join("; ", client.PendingOperations.Select(OperationFormatter.Format))}")));
+                $"client.{client.Number} has {client.UnfinishedTasks} unfinished tasks; unanswered operations: "
+                + $"{string.Join("; ", unanswered.Select(OperationFormatter.Format))}")));
         }
 
         return false;

@@ -4,6 +4,7 @@ using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg;
 using Cairn.Pg.Log;
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 
 namespace Cairn.Simulation.Checkers;
@@ -32,7 +33,7 @@ public sealed class AuthorizationChecker : IChecker
 
         foreach (LogEntry entry in pg.Log.GetEntriesAfter(head).Where(static e => e.ChangesObject && e.Request != default))
         {
-            SimClient client = simCluster.Clients.First(c => c.Identity == entry.Request.Client);
+            ClientProcess client = simCluster.Clients.First(c => c.Client.Id == entry.Request.Client);
             if (FindViolatedProperty(map, client, isWrite: true) is { } property)
             {
                 _violations.Add(
@@ -42,9 +43,10 @@ public sealed class AuthorizationChecker : IChecker
     }
 
     /// <summary>Checks the replies to reads. The reply to a write may reflect a decision made under an earlier map.</summary>
-    internal void OnReply(OsdId osd, OsdMap map, SimClient client, OsdOpReply reply)
+    internal void OnReply(OsdId osd, OsdMap map, OpArrival request, OsdOpReply reply)
     {
-        if (client.Entity == ClientCaps.Administrator || !client.IsReadPending(reply.Id))
+        ClientProcess client = request.Connection.Client;
+        if (client.Entity == ClientCaps.Administrator || request.Op.IsWrite)
         {
             return;
         }
@@ -59,9 +61,9 @@ public sealed class AuthorizationChecker : IChecker
     }
 
     /// <returns>The property that an OSD would violate by serving the client, or null if the client is authorized.</returns>
-    private static string? FindViolatedProperty(OsdMap map, SimClient client, bool isWrite)
+    private static string? FindViolatedProperty(OsdMap map, ClientProcess client, bool isWrite)
     {
-        if (client.Generation < map.Revocations.Generations.GetValueOrDefault(client.Entity))
+        if (client.Credential.Generation < map.Revocations.Generations.GetValueOrDefault(client.Entity))
         {
             return "a revoked key grants no access";
         }

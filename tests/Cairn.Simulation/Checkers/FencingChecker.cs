@@ -3,6 +3,7 @@ using Cairn.Maps.Namespaces;
 using Cairn.Objects;
 using Cairn.Pg;
 using Cairn.Pg.Log;
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 
 namespace Cairn.Simulation.Checkers;
@@ -26,7 +27,7 @@ public sealed class FencingChecker : IChecker
 
         foreach (LogEntry entry in pg.Log.GetEntriesAfter(head).Where(e => e.ChangesObject && e.Request != default))
         {
-            SimClient client = simCluster.Clients.First(c => c.Identity == entry.Request.Client);
+            ClientProcess client = simCluster.Clients.First(c => c.Client.Id == entry.Request.Client);
             if (map.Blocklist.ContainsKey(client.BlocklistKey))
             {
                 _violations.Add(new Violation(
@@ -35,7 +36,7 @@ public sealed class FencingChecker : IChecker
             }
 
             NamespaceState? state = map.FindNamespace(entry.Object.Pool, entry.Object.Namespace);
-            if (VolumeNamespace.IsVolume(entry.Object.Namespace) && state?.Writers.Any(w => w.Incarnation == client.Identity) != true)
+            if (VolumeNamespace.IsVolume(entry.Object.Namespace) && state?.Writers.Any(w => w.Incarnation == client.Client.Id) != true)
             {
                 _violations.Add(new Violation(
                     "only the lock owner can write to a volume",

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.History;
 
@@ -19,7 +20,7 @@ public sealed class TakeoverChecker : IChecker
     internal void OnAccepted(NamespaceId id, Epoch seen, Epoch epoch) => _accepted.Add((id, seen, epoch));
 
     /// <param name="epoch">The epoch in which the monitors made it the owner.</param>
-    internal void OnTakenOver(SimCluster simCluster, SimClient newOwner, NamespaceId id, Epoch epoch)
+    internal void OnTakenOver(SimCluster simCluster, ClientProcess newOwner, NamespaceId id, Epoch epoch)
     {
         simCluster.Coverage.Count("path", "volume taken over");
         simCluster.Trace($"client.{newOwner.Number}: took over {id} in {epoch}");
@@ -68,10 +69,10 @@ public sealed class TakeoverChecker : IChecker
     }
 
     /// <summary>Whether the client is not a writer in that epoch and has not become one again since.</summary>
-    private static bool IsFormerWriter(SimCluster simCluster, SimClient client, NamespaceId id, Epoch epoch) =>
+    private static bool IsFormerWriter(SimCluster simCluster, ClientProcess client, NamespaceId id, Epoch epoch) =>
         !Enumerable.Range((int)epoch.Value, (int)(simCluster.Monitor.Map.Epoch.Value - epoch.Value) + 1)
             .Any(e => IsWriter(simCluster.Monitor.GetMap(new Epoch((uint)e)), client, id));
 
-    private static bool IsWriter(OsdMap map, SimClient client, NamespaceId id) =>
-        map.Namespaces.GetValueOrDefault(id)?.Writers.Any(w => w.Incarnation == client.Identity) == true;
+    private static bool IsWriter(OsdMap map, ClientProcess client, NamespaceId id) =>
+        map.Namespaces.GetValueOrDefault(id)?.Writers.Any(w => w.Incarnation == client.Client.Id) == true;
 }

@@ -37,6 +37,12 @@ public sealed record ClusterOptions
     /// <summary>The fraction of requests for which a duplicate arrives seconds later, possibly long after the reply.</summary>
     public double LateCopyShare { get; init; } = 0.02;
 
+    /// <summary>
+    /// The probability, about once a second, that a client's connection with unanswered requests is reset. The client then resends requests
+    /// that are still in progress. Some runs have no such resets, because they would hide a resend that the client fails to make.
+    /// </summary>
+    public double ResetShare { get; init; }
+
     /// <summary>The fraction of processes that run an older release, as during an upgrade.</summary>
     public double OlderReleaseShare { get; init; }
 

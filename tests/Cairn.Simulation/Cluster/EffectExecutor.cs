@@ -1,5 +1,6 @@
 using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Inputs;
@@ -54,18 +55,18 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
         }
     }
 
-    public void SendReply(SimClient client, OsdOpReply reply)
+    public void SendReply(OpArrival request, OsdOpReply reply)
     {
         if (shard.CertificateValidator.Map is { } map)
         {
-            simCluster.Authorization.OnReply(simOsd.Id, map, client, reply);
+            simCluster.Authorization.OnReply(simOsd.Id, map, request, reply);
         }
 
-        simCluster.Network.Send(simOsd.Address, client.Address, () => client.OnReply(reply));
+        request.Connection.Reply(new OsdOpReplyFrame(reply));
     }
 
-    public void DropClientOp(SimClient client, Cairn.Objects.RequestId id, Epoch epoch) =>
-        simCluster.Network.Send(simOsd.Address, client.Address, () => client.OnOpDropped(simOsd.Id, id, epoch));
+    public static void DropClientOp(OpArrival request, Epoch epoch) =>
+        request.Connection.Reply(new OpRejectedFrame(request.Op.Id, request.Op.MapEpoch, epoch));
 
     private void Execute(PgHost host, PgEffect effect)
     {
@@ -96,10 +97,10 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
                     simCluster.Coverage.Count("path", "rejected because its client lost access while it was queued");
                 }
 
-                SendReply(simCluster.Clients[(int)s.ConnectionToken], s.Reply);
+                SendReply(simCluster.Requests[(int)s.ConnectionToken], s.Reply);
                 break;
             case DropClientOp s:
-                DropClientOp(simCluster.Clients[(int)s.ConnectionToken], s.Id, s.MapEpoch);
+                DropClientOp(simCluster.Requests[(int)s.ConnectionToken], s.MapEpoch);
                 break;
             case PersistTransaction s:
                 simOsd.Disk.Submit(s.Collection ?? pg, s.Transaction, () => process.Post(pg, new Persisted(s.Token)));

@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Hosting;
 using Cairn.Pg.Messages;
+using Cairn.Simulation.Clients;
 
 namespace Cairn.Simulation.Cluster;
 
@@ -10,10 +11,10 @@ public abstract record SimArrival : IPendingItem
 {
     public int Bytes => 0;
 
-    /// <summary>Simulated clients and OSDs resend everything.</summary>
-    public bool IsRetransmitted => true;
+    /// <summary>OSDs resend their messages. A client resends only after a map change, a rejection or a lost connection.</summary>
+    public bool IsRetransmitted => this is MessageArrival;
 }
 
 public sealed record MessageArrival(OsdId From, PgMessage Message) : SimArrival;
 
-public sealed record OpArrival(OsdOp Op, SimClient Client, long ArrivedMs) : SimArrival;
+public sealed record OpArrival(OsdOp Op, SimConnection Connection, long ArrivedMs) : SimArrival;

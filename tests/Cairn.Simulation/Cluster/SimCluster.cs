@@ -3,6 +3,7 @@ using Cairn.Maps.Auth;
 using Cairn.Pg;
 using Cairn.Pg.Info;
 using Cairn.Simulation.Checkers;
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Coverage;
 using Cairn.Simulation.History;
 using Cairn.Simulation.Network;
@@ -14,7 +15,7 @@ namespace Cairn.Simulation.Cluster;
 /// <summary>A complete simulated cluster, which runs on one thread from one seed.</summary>
 public sealed class SimCluster
 {
-    private readonly List<SimClient> _clients = [];
+    private readonly List<ClientProcess> _clients = [];
 
     public SimCluster(ulong seed, ClusterOptions options, EventTrace trace)
     {
@@ -43,7 +44,10 @@ public sealed class SimCluster
 
     public IReadOnlyList<SimOsd> Osds { get; }
 
-    public IReadOnlyList<SimClient> Clients => _clients;
+    public IReadOnlyList<ClientProcess> Clients => _clients;
+
+    /// <summary>The requests that were passed to PGs. The index is the token with which a PG addresses its reply.</summary>
+    public List<OpArrival> Requests { get; } = [];
 
     public PlacementCache PlacementCache { get; } = new();
 
@@ -64,11 +68,15 @@ public sealed class SimCluster
     /// <summary>The newest report for each PG, as the monitor would have it.</summary>
     public SortedDictionary<PgId, PgStats> Stats { get; } = [];
 
-    public IEnumerable<Address> Subscribers => Osds.Select(static o => o.Address).Concat(_clients.Select(static c => c.Address));
+    public IEnumerable<Address> Subscribers =>
+        Osds.Select(static o => o.Address).Concat(_clients.Where(static c => c.IsRunning).Select(static c => c.Address));
 
-    public SimClient AddClient(string entity = ClientCaps.Administrator, uint generation = 0)
+    /// <summary>Starts a process that runs the client library.</summary>
+    /// <param name="generation">The generation of its certificate.</param>
+    /// <param name="host">The name of its host. By default, it has a host of its own.</param>
+    public ClientProcess AddClient(string entity = ClientCaps.Administrator, uint generation = 0, string? host = null)
     {
-        var client = new SimClient(this, _clients.Count, entity, generation);
+        var client = new ClientProcess(this, _clients.Count, entity, generation, host ?? $"client-host-{_clients.Count}");
         _clients.Add(client);
         return client;
     }

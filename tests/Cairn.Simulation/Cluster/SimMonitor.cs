@@ -10,7 +10,9 @@ using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Network;
+using Cairn.Simulation.Time;
 
 namespace Cairn.Simulation.Cluster;
 
@@ -20,7 +22,7 @@ namespace Cairn.Simulation.Cluster;
 /// </summary>
 public sealed class SimMonitor : INetworkNode
 {
-    private const long UnixStartMs = 1_700_000_000_000;
+    public const string Fsid = "c0ffee00-0000-4000-8000-000000000001";
 
     private readonly SimCluster _simCluster;
     private readonly List<OsdMap> _maps = [];
@@ -49,7 +51,7 @@ public sealed class SimMonitor : INetworkNode
             ReportTimeoutMs = GetSilenceTimeoutUs(simCluster.Options) / 1000,
             MinInRatio = 0.3, // More permissive than in a real cluster, so that more data moves.
         };
-        Apply([new Change { Genesis = new Genesis { Fsid = WireGuid.Write(new Guid("c0ffee00-0000-4000-8000-000000000001")) } }]);
+        Apply([new Change { Genesis = new Genesis { Fsid = WireGuid.Write(new Guid(Fsid)) } }]);
         Apply([.. Enumerable.Range(0, simCluster.Options.OsdCount).Select(i => ToChange(SimCommands.CreateOsd(i, 0)))]);
         simCluster.Network.Attach(Address.Monitor, this);
         simCluster.Events.Schedule(simCluster.Options.HeartbeatIntervalUs, Tick);
@@ -71,7 +73,7 @@ public sealed class SimMonitor : INetworkNode
     /// <summary>The wall clock error of the current leader.</summary>
     public long WallClockOffsetMs { get; set; }
 
-    private long ClockMs => UnixStartMs + _simCluster.Events.NowMs;
+    private long ClockMs => EventQueue.UnixStartMs + _simCluster.Events.NowMs;
 
     /// <summary>
     /// Returns the time within which an unresponsive OSD must be marked down, allowing for the reports and the final epochs.
@@ -157,9 +159,11 @@ public sealed class SimMonitor : INetworkNode
     public void Submit(Command command) => Propose(ToChange(command));
 
     /// <summary>Submits a command and reports its result. A resubmitted command gets the result of the first submission.</summary>
-    public void Submit(Command command, Action<ChangeResult> onResult)
+    /// <param name="sender">The client that sent it, if any. Its monitor capabilities are not checked.</param>
+    public void Submit(Command command, Action<ChangeResult> onResult, ClientProcess? sender = null)
     {
         Change change = ToChange(command);
+        change.Sender = sender is null ? null : new Sender { Entity = sender.Entity, Address = sender.HostName };
         _callbacks.Add(change, onResult);
         Propose(change);
     }

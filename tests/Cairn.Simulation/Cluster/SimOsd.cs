@@ -161,5 +161,6 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
     }
 
     /// <summary>Returns an address that identifies one process, as host, port and nonce do.</summary>
-    public string GetAddress(int incarnation) => string.Create(CultureInfo.InvariantCulture, $"{Id}/{ProcessNumber}.{incarnation}");
+    public string GetAddress(int incarnation) =>
+        string.Create(CultureInfo.InvariantCulture, $"osd{Id.Value}-{ProcessNumber}-{incarnation}:6800");
 }

@@ -6,8 +6,10 @@ using Cairn.Pg;
 using Cairn.Pg.Hosting;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Network;
 using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Time;
 
 namespace Cairn.Simulation.Cluster;
 
@@ -78,7 +80,7 @@ public sealed class SimOsdProcess
 
     public PgTime Now => new(
         _monotonicStartMs + ((_simCluster.Events.NowUs - _startUs) * (1000 + _drift) / 1_000_000),
-        1_700_000_000_000 + _simCluster.Events.NowMs + _simOsd.WallClockOffsetMs);
+        EventQueue.UnixStartMs + _simCluster.Events.NowMs + _simOsd.WallClockOffsetMs);
 
     public SimShard GetShard(PgId pg) => _shards[_progress.GetShard(pg)];
 
@@ -154,7 +156,7 @@ public sealed class SimOsdProcess
         }
     }
 
-    public void OnClientOp(OsdOp op, SimClient client) => GetShard(op.Pg).Receive(new OpArrival(op, client, Now.MonotonicMs));
+    public void OnClientOp(OsdOp op, SimConnection from) => GetShard(op.Pg).Receive(new OpArrival(op, from, Now.MonotonicMs));
 
     /// <summary>
     /// Fetches past maps for a PG of which this OSD is the primary but has no replica. The request is retried until it is answered.

@@ -1,5 +1,6 @@
 using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg;
@@ -192,24 +193,25 @@ public sealed class SimShard
         }
         else if (arrival is OpArrival op)
         {
-            Accept(op, op.Op, op.Client);
+            Accept(op, op.Op, op.Connection.Client.Rights);
         }
     }
 
-    private void Accept(OpArrival arrival, OsdOp op, SimClient client)
+    private void Accept(OpArrival arrival, OsdOp op, ClientPermissions rights)
     {
-        RoutingResult reception = CertificateValidator.Route(op, client.Rights, arrival, out PgHost? host, out OsdOpReply? refusal);
+        RoutingResult reception = CertificateValidator.Route(op, rights, arrival, out PgHost? host, out OsdOpReply? refusal);
         if (reception == RoutingResult.Deliverable)
         {
-            Feed(host!, new ClientOp(op.WithDelay(_process.Now.MonotonicMs - arrival.ArrivedMs), client.Number, client.Rights));
+            _simCluster.Requests.Add(arrival);
+            Feed(host!, new ClientOp(op.WithDelay(_process.Now.MonotonicMs - arrival.ArrivedMs), _simCluster.Requests.Count - 1, rights));
         }
         else if (refusal is not null)
         {
-            _executor.SendReply(client, refusal);
+            _executor.SendReply(arrival, refusal);
         }
         else if (reception == RoutingResult.Undeliverable && CertificateValidator.Map is { } map)
         {
-            _executor.DropClientOp(client, op.Id, map.Epoch);
+            EffectExecutor.DropClientOp(arrival, map.Epoch);
         }
     }
 

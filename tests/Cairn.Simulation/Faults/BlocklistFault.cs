@@ -1,3 +1,4 @@
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Randomness;
 
@@ -13,10 +14,10 @@ public sealed class BlocklistFault(long meanGapUs) : RepeatedFault(meanGapUs)
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
-        SimClient[] others = [.. simCluster.Clients.Where(static c => !c.IsBlocklisted)];
+        ClientProcess[] others = [.. simCluster.Clients.Where(static c => c.IsRunning && !c.IsBlocklisted)];
         if (others.Length > 1)
         {
-            SimClient client = others[random.NextBelow(others.Length)];
+            ClientProcess client = others[random.NextBelow(others.Length)];
             client.IsBlocklisted = true;
             simCluster.Monitor.Submit(SimCommands.Blocklist(client.BlocklistKey));
         }

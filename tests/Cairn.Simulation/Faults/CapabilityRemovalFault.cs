@@ -25,7 +25,7 @@ public sealed class CapabilityRemovalFault(long meanGapUs) : RepeatedFault(meanG
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
         _tenant ??= new Tenant(simCluster, random.Fork(), Entity, untilUs);
-        if (_tenant.Client.IsBlocklisted)
+        if (_tenant.Process.IsBlocklisted)
         {
             _tenant.Restart(generation: 0);
         }

@@ -8,7 +8,8 @@ public sealed class Operation
 {
     public required int Client { get; init; }
 
-    public required RequestId Id { get; init; }
+    /// <summary>The request ID. The client library reveals it only in a successful reply.</summary>
+    public RequestId Id { get; set; }
 
     public required ObjectId Object { get; init; }
 

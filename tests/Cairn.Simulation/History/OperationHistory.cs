@@ -15,9 +15,9 @@ public sealed class OperationHistory(EventQueue events)
 
     public int AnsweredCount { get; private set; }
 
-    public Operation RecordInvocation(int client, RequestId id, ObjectId target, IReadOnlyList<ObjectOp> steps)
+    public Operation RecordInvocation(int client, ObjectId target, IReadOnlyList<ObjectOp> steps)
     {
-        var operation = new Operation { Client = client, Id = id, Object = target, Steps = steps, InvokedUs = events.NowUs };
+        var operation = new Operation { Client = client, Object = target, Steps = steps, InvokedUs = events.NowUs };
         if (!_byObject.TryGetValue(target, out List<Operation>? operations))
         {
             _byObject[target] = operations = [];
@@ -31,7 +31,7 @@ public sealed class OperationHistory(EventQueue events)
     /// <summary>Records what a client learned about an object without accessing it directly.</summary>
     public void RecordObservation(int client, ObjectId target, ObjectOp step, OpStatus status, long sinceUs)
     {
-        Operation operation = RecordInvocation(client, default, target, [step]);
+        Operation operation = RecordInvocation(client, target, [step]);
         operation.InvokedUs = sinceUs;
         RecordReply(operation, new OsdOpReply(default, status, default, []));
     }
@@ -43,6 +43,7 @@ public sealed class OperationHistory(EventQueue events)
             return; // This is equivalent to no reply.
         }
 
+        operation.Id = reply.Id;
         operation.Reply = reply;
         operation.AnsweredUs = events.NowUs;
         AnsweredCount++;

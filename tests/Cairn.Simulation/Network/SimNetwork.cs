@@ -22,12 +22,14 @@ public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOp
     public void Attach(Address address, INetworkNode node) => _nodes[address] = node;
 
     /// <param name="deliver">Runs at the receiver when the message arrives.</param>
-    public void Send(Address from, Address to, Action deliver)
+    /// <param name="onLost">Runs instead if the message is lost.</param>
+    public void Send(Address from, Address to, Action deliver, Action? onLost = null)
     {
         Link link = GetLink(from, to);
         if (_blocked.Contains((from, to)) || !_nodes[to].IsRunning)
         {
             NotifyLoss(from, to);
+            onLost?.Invoke();
             return;
         }
 
@@ -50,6 +52,7 @@ public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOp
             else
             {
                 NotifyLoss(from, to);
+                onLost?.Invoke();
             }
         });
     }

@@ -1,6 +1,9 @@
 using System.Buffers;
 using Cairn.Common;
+using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Messaging.DataPlane.Wire;
 using Cairn.Objects;
+using Cairn.Objects.Operations;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Simulation.Network;
@@ -19,6 +22,25 @@ public static class WireCopy
         var header = new ArrayBufferWriter<byte>(256);
         var payload = new List<ReadOnlyMemory<byte>>();
         PgMessageCodec.Encode(message, header, payload);
+        var details = new ArrayBufferWriter<byte>();
+        if (!isOlder)
+        {
+            PgMessageCodec.EncodeExtensions(message, details);
+        }
+
+        return PgMessageCodec.Decode(header.WrittenSpan, Join(payload), details.WrittenSpan);
+    }
+
+    public static OsdOp Create(OsdOpFrame request)
+    {
+        var header = new ProtoWriter();
+        var payload = new List<ReadOnlyMemory<byte>>();
+        request.Encode(header, payload);
+        return ((OsdOpFrame)FrameDecoder.Decode(header.Written, Join(payload))).Op;
+    }
+
+    private static byte[] Join(List<ReadOnlyMemory<byte>> payload)
+    {
         byte[] data = new byte[payload.Sum(static p => p.Length)];
         int at = 0;
         foreach (ReadOnlyMemory<byte> part in payload)
@@ -27,12 +49,6 @@ public static class WireCopy
             at += part.Length;
         }
 
-        var details = new ArrayBufferWriter<byte>();
-        if (!isOlder)
-        {
-            PgMessageCodec.EncodeExtensions(message, details);
-        }
-
-        return PgMessageCodec.Decode(header.WrittenSpan, data, details.WrittenSpan);
+        return data;
     }
 }

@@ -5,8 +5,13 @@ namespace Cairn.Simulation.Time;
 /// <summary>The simulated clock and its scheduled events. Events at the same time run in the order in which they were scheduled.</summary>
 public sealed class EventQueue
 {
+    /// <summary>The wall clock time at which every simulation starts.</summary>
+    public const long UnixStartMs = 1_700_000_000_000;
+
+    private readonly int _thread = Environment.CurrentManagedThreadId;
     private readonly PriorityQueue<Action, (long AtUs, ulong Order)> _events = new();
     private ulong _order;
+    private volatile string? _foreignCall;
 
     /// <summary>Microseconds since the simulation started.</summary>
     public long NowUs { get; private set; }
@@ -21,7 +26,25 @@ public sealed class EventQueue
     public void Schedule(long delayUs, Action action)
     {
         Invariant.Require(delayUs >= 0, "an event cannot be scheduled in the past");
-        _events.Enqueue(action, (NowUs + delayUs, _order++));
+        if (CheckThread())
+        {
+            _events.Enqueue(action, (NowUs + delayUs, _order++));
+        }
+    }
+
+    /// <summary>
+    /// Returns whether this is the simulator's thread. If not, the run fails at its next event, because it could not be replayed. Throwing
+    /// here would end the process along with all its other runs.
+    /// </summary>
+    public bool CheckThread()
+    {
+        if (Environment.CurrentManagedThreadId == _thread)
+        {
+            return true;
+        }
+
+        _foreignCall ??= Environment.StackTrace;
+        return false;
     }
 
     /// <summary>Runs all events up to the given time.</summary>
@@ -37,6 +60,11 @@ public sealed class EventQueue
     /// <returns>False if no event is scheduled before that time.</returns>
     public bool RunNext(long untilUs)
     {
+        if (_foreignCall is { } stack)
+        {
+            throw new InvariantException($"simulated code ran on another thread:\n{stack}");
+        }
+
         if (!_events.TryPeek(out _, out var first) || first.AtUs > untilUs)
         {
             return false;

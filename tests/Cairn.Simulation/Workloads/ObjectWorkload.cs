@@ -2,7 +2,9 @@ using System.Globalization;
 using System.Text;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.History;
 using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Workloads;
@@ -21,21 +23,14 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
 
     public void Start(SimCluster simCluster, SeededRandom random, long pool, long untilUs)
     {
-        for (int r = 0; r < Readers; r++)
+        for (int c = 0; c < Readers + Clients; c++)
         {
-            var run = new ReaderDriver(this, simCluster, simCluster.AddClient(), random.Fork(), pool, untilUs);
-            for (int i = 0; i < ReadsOutstanding; i++)
+            ClientProcess client = simCluster.AddClient();
+            bool isReader = c < Readers;
+            var driver = new ClientDriver(this, simCluster, client, random.Fork(), pool, isReader);
+            for (int i = 0; i < (isReader ? ReadsOutstanding : Outstanding); i++)
             {
-                simCluster.Events.Schedule(random.NextInRange(0, 1_000_000), run.IssueNext);
-            }
-        }
-
-        for (int c = 0; c < Clients; c++)
-        {
-            var run = new ClientDriver(this, simCluster, simCluster.AddClient(), random.Fork(), pool, untilUs);
-            for (int i = 0; i < Outstanding; i++)
-            {
-                simCluster.Events.Schedule(random.NextInRange(0, 1_000_000), run.IssueNext);
+                client.Start(() => driver.RunAsync(untilUs));
             }
         }
     }
@@ -46,53 +41,60 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
 
     public void Finish(SimCluster simCluster, long pool)
     {
-        SimClient reader = simCluster.AddClient();
-        for (int i = 0; i < Objects; i++)
+        ClientProcess reader = simCluster.AddClient();
+        foreach (int index in Enumerable.Range(0, Objects))
         {
-            reader.Submit(GetObjectId(pool, i), [new ReadOp(0, 0)], static _ => { });
+            reader.Start(() => ApplyAndRecordAsync(simCluster, reader, GetObjectId(pool, index), [new ReadOp(0, 0)]));
         }
+    }
+
+    private static async Task<OsdOpReply> ApplyAndRecordAsync(
+        SimCluster simCluster, ClientProcess client, ObjectId target, IReadOnlyList<ObjectOp> steps)
+    {
+        Operation operation = simCluster.Operations.RecordInvocation(client.Number, target, steps);
+        OsdOpReply reply = await client.ApplyAsync(target, steps);
+        if (!reply.IsInterrupted())
+        {
+            simCluster.Operations.RecordReply(operation, reply);
+        }
+
+        if (simCluster.Log.IsEnabled)
+        {
+            simCluster.Trace($"{client.Address}: {OperationFormatter.Format(operation)}");
+        }
+
+        return reply;
     }
 
     private static ObjectId GetObjectId(long pool, int index) =>
         new(pool, index % 5 == 0 ? "ns" : "", string.Create(CultureInfo.InvariantCulture, $"object-{index}"));
 
-    private sealed class ReaderDriver(
-        ObjectWorkload workload, SimCluster simCluster, SimClient client, SeededRandom random, long pool, long untilUs)
-    {
-        public void IssueNext()
-        {
-            if (simCluster.Events.NowUs < untilUs)
-            {
-                client.Submit(GetObjectId(pool, random.NextBelow(workload.Objects)), [new ReadOp(0, 0)], _ => simCluster.Events.Schedule(
-                    random.NextInRange(0, 2 * workload.ThinkMaxUs), IssueNext));
-            }
-        }
-    }
-
     private sealed class ClientDriver(
-        ObjectWorkload workload, SimCluster simCluster, SimClient client, SeededRandom random, long pool, long untilUs)
+        ObjectWorkload workload, SimCluster simCluster, ClientProcess client, SeededRandom random, long pool, bool isReader)
     {
         private readonly Dictionary<int, ReadOnlyMemory<byte>> _lastRead = [];
         private int _values;
 
-        public void IssueNext()
+        public async Task RunAsync(long untilUs)
         {
-            if (simCluster.Events.NowUs >= untilUs || !client.IsRunning)
+            await client.DelayAsync(random.NextInRange(0, 1_000_000));
+            while (simCluster.Events.NowUs < untilUs && !client.Client.Map.IsPoolRemoved(pool))
             {
-                return;
-            }
-
-            int index = random.NextBelow(workload.Objects);
-            IReadOnlyList<ObjectOp> steps = ChooseSteps(index);
-            client.Submit(GetObjectId(pool, index), steps, reply =>
-            {
-                if (reply.Status == OpStatus.Ok && steps is [ReadOp { Offset: 0, Length: 0 }] && reply.Results.Count == 1)
+                int index = random.NextBelow(workload.Objects);
+                IReadOnlyList<ObjectOp> steps = isReader ? [new ReadOp(0, 0)] : ChooseSteps(index);
+                OsdOpReply reply = await ApplyAndRecordAsync(simCluster, client, GetObjectId(pool, index), steps);
+                if (reply.Status == OpStatus.Blocklisted)
                 {
-                    _lastRead[index] = reply.Results[0].Data.ToArray();
+                    return;
                 }
 
-                simCluster.Events.Schedule(random.NextInRange(0, workload.ThinkMaxUs), IssueNext);
-            });
+                if (reply.Status == OpStatus.Ok && steps is [ReadOp { Offset: 0, Length: 0 }] && reply.Results.Count == 1)
+                {
+                    _lastRead[index] = reply.Results[0].Data;
+                }
+
+                await client.DelayAsync(random.NextInRange(0, (isReader ? 2 : 1) * workload.ThinkMaxUs));
+            }
         }
 
         private IReadOnlyList<ObjectOp> ChooseSteps(int index)

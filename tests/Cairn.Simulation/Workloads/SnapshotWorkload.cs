@@ -1,9 +1,9 @@
-using Cairn.Maps;
+using Cairn.Client;
 using Cairn.Maps.Commands;
-using Cairn.Maps.Namespaces;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Simulation.Checkers;
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Network;
 using Cairn.Simulation.Randomness;
@@ -36,7 +36,7 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
             _writers.Add(new SnapshotWriter(simCluster, random.Fork(), this, i, pool, objects, untilUs));
         }
 
-        _writers.ForEach(static w => w.Next());
+        _writers.ForEach(static w => w.Process.Start(w.RunAsync));
         ScheduleNext(simCluster, random, pool, untilUs);
     }
 
@@ -50,10 +50,11 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
 
         foreach (SnapshotWriter writer in _writers)
         {
-            SimClient reader = simCluster.AddClient();
-            writer.Read(reader, ObjectId.Head, values =>
+            ClientProcess reader = simCluster.AddClient();
+            reader.Start(async () =>
             {
-                if (!writer.CanMatch(writer.States.Count - 1, values) && !writer.CanMatch(writer.States.Count, values))
+                if (await writer.ReadAllAsync(reader, ObjectId.Head) is { } values
+                    && !writer.CanMatch(writer.States.Count - 1, values) && !writer.CanMatch(writer.States.Count, values))
                 {
                     ReportViolation(
                         "no write is lost during snapshots",
@@ -89,7 +90,8 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
         List<SnapshotModel> live = [.. _snapshots.Where(static c => !c.IsRemoved)];
         if (live.Count > 0 && (live.Count >= LiveMax || random.NextBool(0.25)))
         {
-            Remove(random.Pick(_writers).Client, pool, [.. live.Where(_ => random.NextBool(0.5))]);
+            ClientProcess remover = random.Pick(_writers).Process;
+            remover.Start(() => RemoveAsync(remover, pool, [.. live.Where(_ => random.NextBool(0.5))]));
         }
         else if (live.Count > 0 && _reading < ReadersMax && random.NextBool(0.5))
         {
@@ -100,19 +102,12 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
             if (random.NextBool(0.4))
             {
                 // Some learn of the snapshot late: the writers, and an OSD that they contact after one that already knows of it.
-                _writers.ForEach(w => BlockMapUpdates(simCluster, w.Client.Address, random.NextInRange(50_000, 1_500_000)));
+                _writers.ForEach(w => BlockMapUpdates(simCluster, w.Process.Address, random.NextInRange(50_000, 1_500_000)));
                 BlockMapUpdates(simCluster, random.Pick(simCluster.Osds).Address, random.NextInRange(50_000, 1_500_000));
             }
 
             SnapshotWriter creator = random.Pick(_writers);
-            if (random.NextBool(0.5))
-            {
-                CreatePaused(simCluster, creator, pool);
-            }
-            else
-            {
-                Create(simCluster, creator, pool, static _ => { });
-            }
+            creator.Process.Start(() => CreateAsync(simCluster, creator, pool, pauses: random.NextBool(0.5)));
         }
     }
 
@@ -122,117 +117,69 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
         simCluster.Events.Schedule(lengthUs, () => simCluster.Network.Unblock(Address.Monitor, address));
     }
 
-    /// <summary>
-    /// Creates a snapshot as the client library does for several writers. If the pause did not hold, the snapshot is checked like an
-    /// unpaused one.
-    /// </summary>
-    private void CreatePaused(SimCluster simCluster, SnapshotWriter creator, long pool)
-    {
-        PgId[] pgs = [.. TakeoverProtocol.GetBarrierPgs(creator.Client.Map, pool)];
-        List<(PgId Pg, Eversion Name)> paused = [];
-        foreach (PgId pg in pgs)
-        {
-            creator.Client.SendUnchecked(pg, new PauseOp([Namespace]), reply =>
-            {
-                paused.Add((pg, reply.Version));
-                if (paused.Count == pgs.Length)
-                {
-                    Create(simCluster, creator, pool, Resume);
-                }
-            });
-        }
-
-        void Resume(SnapshotModel snapshotModel)
-        {
-            int intactPauses = 0;
-            paused.ForEach(pause => creator.Client.SendUnchecked(pause.Pg, new ResumeOp([Namespace], pause.Name), reply =>
-            {
-                if (reply.Status == OpStatus.Ok && ++intactPauses == creator.Client.Map.Pools.GetValueOrDefault(pool)?.PgNum)
-                {
-                    simCluster.Coverage.Count("path", "snapshot created while paused");
-                    snapshotModel.WasPaused = true;
-                }
-            }));
-        }
-    }
-
-    /// <param name="then">Called when the writer has the snapshot's map.</param>
-    private void Create(SimCluster simCluster, SnapshotWriter creator, long pool, Action<SnapshotModel> then)
+    /// <param name="pauses">
+    /// Whether to use the library's coordinator, which pauses the PGs. Otherwise only the monitors are involved, as for a single writer.
+    /// </param>
+    private async Task CreateAsync(SimCluster simCluster, SnapshotWriter creator, long pool, bool pauses)
     {
         int[] acknowledged = [.. _writers.Select(static w => w.States.Count - 1)];
-        var command = new Command
+        PoolContext context = await creator.Process.OpenAsync(pool, Namespace);
+        var command = new Command { SnapshotCreate = new SnapshotCreate { Namespaces = { context.WireName } } };
+        ulong id;
+        try
         {
-            SnapshotCreate = new SnapshotCreate { Namespaces = { new NamespaceName { Pool = pool, Namespace = Namespace } } },
-        };
-        creator.Client.Command(command, result =>
+            id = pauses
+                ? (ulong)(await context.CreateSnapshotAsync()).Id
+                : (await creator.Process.Client.ExecuteCommandAsync(command)).Snapshot;
+        }
+        catch (CairnException e)
         {
-            if (result.Status == CommandStatus.Ok)
-            {
-                simCluster.Coverage.Count("path", "snapshot created");
-                var snapshotModel = new SnapshotModel(result.Snapshot, acknowledged);
-                _snapshots.Add(snapshotModel);
-                WaitForMap(simCluster, creator, new Epoch(result.Epoch), () =>
-                {
-                    snapshotModel.NotAfter[creator.Number] = creator.States.Count - (creator.IsIdle ? 1 : 0);
-                    then(snapshotModel);
-                });
-            }
-        });
+            simCluster.Coverage.Count("path", $"snapshot failed with {e.Status}");
+            return;
+        }
+
+        simCluster.Coverage.Count("path", pauses ? "snapshot created while paused" : "snapshot created");
+        var snapshotModel = new SnapshotModel(id, acknowledged) { WasPaused = pauses };
+        snapshotModel.NotAfter[creator.Number] = creator.States.Count - (creator.IsIdle ? 1 : 0);
+        _snapshots.Add(snapshotModel);
     }
 
-    /// <summary>Waits until the client has the map. From then on, nothing that it sends may be in the snapshot.</summary>
-    private static void WaitForMap(SimCluster simCluster, SnapshotWriter creator, Epoch epoch, Action then)
-    {
-        if (creator.Client.Map.Epoch >= epoch)
-        {
-            then();
-        }
-        else
-        {
-            simCluster.Events.Schedule(20_000, () => WaitForMap(simCluster, creator, epoch, then));
-        }
-    }
-
-    private static void Remove(SimClient client, long pool, IReadOnlyList<SnapshotModel> snapshots)
+    private static async Task RemoveAsync(ClientProcess client, long pool, IReadOnlyList<SnapshotModel> snapshots)
     {
         foreach (SnapshotModel snapshotModel in snapshots)
         {
             snapshotModel.IsRemoved = true; // From now on, readers may find that it no longer exists.
         }
 
-        client.Command(
-            new Command
-            {
-                SnapshotRemove = new SnapshotRemove
-                {
-                    Namespace = new NamespaceName { Pool = pool, Namespace = Namespace },
-                    Snapshots = { snapshots.Select(static c => c.Id) },
-                },
-            },
-            static _ => { });
+        try
+        {
+            await (await client.OpenAsync(pool, Namespace)).RemoveSnapshotsAsync(snapshots.Select(static c => (long)c.Id));
+        }
+        catch (CairnException e) when (e is OperationTimeoutException or CommandRefusedException)
+        {
+            // The monitors have no quorum, or the pool is missing from their map. The snapshots remain, but are no longer read.
+        }
     }
 
     private void Read(SimCluster simCluster, long pool, SnapshotModel snapshotModel, bool isLast)
     {
-        SimClient reader = simCluster.AddClient();
-        _reading++;
-        int left = _writers.Count;
-        var all = new ObjectValue[_writers.Count][];
-        foreach (SnapshotWriter writer in _writers)
+        ClientProcess reader = simCluster.AddClient();
+        reader.Start(async () =>
         {
-            writer.Read(reader, snapshotModel.Id, values =>
+            _reading++;
+            ObjectValue[]?[] all = await Task.WhenAll(_writers.Select(w => w.ReadAllAsync(reader, snapshotModel.Id)));
+            _reading--;
+            if (!all.Contains(null) && Verify(simCluster, snapshotModel, all!))
             {
-                all[writer.Number] = values;
-                if (--left == 0)
+                await VerifyDiffsAsync(reader, snapshotModel);
+                if (isLast)
                 {
-                    _reading--;
-                    if (Verify(simCluster, snapshotModel, all))
-                    {
-                        VerifyDiff(simCluster, reader, pool, snapshotModel, isLast);
-                    }
+                    await VerifyListingAsync(reader, pool, snapshotModel);
                 }
-            });
-        }
+            }
+
+            reader.Kill();
+        });
     }
 
     /// <returns>False if the snapshot matches no state, in which case it cannot be checked further.</returns>
@@ -287,60 +234,45 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
     }
 
     /// <summary>Checks the diff that the cluster reports between two snapshots against their contents.</summary>
-    private void VerifyDiff(SimCluster simCluster, SimClient reader, long pool, SnapshotModel snapshotModel, bool isLast)
+    private Task VerifyDiffsAsync(ClientProcess reader, SnapshotModel snapshotModel)
     {
         SnapshotModel? since = _snapshots.FindLast(c => c.Id < snapshotModel.Id && c is { IsRemoved: false, Values: not null });
-        foreach (SnapshotWriter writer in _writers)
+        return Task.WhenAll(_writers.SelectMany(writer => writer.Objects.Select(async (id, i) =>
         {
-            for (int i = 0; i < objects; i++)
+            ObjectValue then = since?.Values![writer.Number][i] ?? ObjectValue.Absent, now = snapshotModel.Values![writer.Number][i];
+            if (!now.Exists)
             {
-                ObjectValue then = since?.Values![writer.Number][i] ?? ObjectValue.Absent, now = snapshotModel.Values![writer.Number][i];
-                if (!now.Exists)
-                {
-                    continue;
-                }
-
-                ObjectId id = writer.Objects[i];
-                reader.SendUnchecked(id.AtSnapshot(snapshotModel.Id), [new MapChangedExtentsOp(since?.Id ?? 0, 0, ulong.MaxValue)], reply =>
-                {
-                    if (reply.Status == OpStatus.Ok && reply.Results is [{ } result]
-                        && FindUnreportedChange(then.Data, now.Data, result) is { } at)
-                    {
-                        ReportViolation(
-                            "a diff includes every change",
-                            $"{id} differs at offset {at} between snapshots {since?.Id ?? 0} and {snapshotModel.Id}, "
-                            + "but the diff does not report it");
-                    }
-                });
+                return;
             }
-        }
 
-        if (!isLast)
-        {
-            return;
-        }
-
-        HashSet<ObjectId> listed = [];
-        for (uint seed = 0; seed < simCluster.Monitor.Map.Pools[pool].PgNum; seed++)
-        {
-            bool isLastPg = seed == simCluster.Monitor.Map.Pools[pool].PgNum - 1;
-            reader.SendUnchecked(new PgId(pool, seed), new ListObjectsOp(null, 1000, Namespace) { Snapshot = snapshotModel.Id }, reply =>
+            OsdOpReply reply =
+                await reader.ApplyAsync(id.AtSnapshot(snapshotModel.Id), new MapChangedExtentsOp(since?.Id ?? 0, 0, ulong.MaxValue));
+            if (reply is { Status: OpStatus.Ok, Results: [{ } result] } && FindUnreportedChange(then.Data, now.Data, result) is { } at)
             {
-                listed.UnionWith(reply.Results.SelectMany(static r => r.Objects));
-                snapshotModel.PgsListed++;
-                if (snapshotModel.PgsListed == simCluster.Monitor.Map.Pools[pool].PgNum)
-                {
-                    ObjectId[] expected =
-                        [.. _writers.SelectMany(w => w.Objects.Where((_, i) => snapshotModel.Values![w.Number][i].Exists)).Order()];
-                    if (!expected.SequenceEqual(listed.Order()))
-                    {
-                        ReportViolation(
-                            "a snapshot lists its objects",
-                            $"snapshot {snapshotModel.Id} lists {string.Join(' ', listed.Order())}, "
-                            + $"but contains {string.Join(' ', expected.AsEnumerable())}");
-                    }
-                }
-            });
+                ReportViolation(
+                    "a diff includes every change",
+                    $"{id} differs at offset {at} between snapshots {since?.Id ?? 0} and {snapshotModel.Id}, "
+                    + "but the diff does not report it");
+            }
+        })));
+    }
+
+    private async Task VerifyListingAsync(ClientProcess reader, long pool, SnapshotModel snapshotModel)
+    {
+        SortedSet<string> listed = new(StringComparer.Ordinal);
+        PoolContext context = await reader.OpenAsync(pool, Namespace);
+        await foreach (ListedObject found in context.AtSnapshot((long)snapshotModel.Id).ListObjectsAsync())
+        {
+            listed.Add(found.Name);
+        }
+
+        string[] expected =
+            [.. _writers.SelectMany(w => w.Objects.Where((_, i) => snapshotModel.Values![w.Number][i].Exists)).Select(static o => o.Name)];
+        if (!listed.SetEquals(expected))
+        {
+            ReportViolation(
+                "a snapshot lists its objects",
+                $"snapshot {snapshotModel.Id} lists {string.Join(' ', listed)}, but contains {string.Join(' ', expected)}");
         }
     }
 
@@ -369,13 +301,11 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
         /// <summary>
         /// Whether every PG was paused while it was created, in which case it must also respect out-of-band dependencies between writers.
         /// </summary>
-        public bool WasPaused { get; set; }
+        public bool WasPaused { get; init; }
 
         public bool IsRemoved { get; set; }
 
         /// <summary>The values of each writer's objects, once they have been read.</summary>
         public ObjectValue[][]? Values { get; set; }
-
-        public int PgsListed { get; set; }
     }
 }

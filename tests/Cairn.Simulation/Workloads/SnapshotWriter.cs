@@ -3,6 +3,7 @@ using System.Text;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Simulation.Checkers;
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.History;
 using Cairn.Simulation.Randomness;
@@ -29,7 +30,7 @@ internal sealed class SnapshotWriter
         SimCluster simCluster, SeededRandom random, SnapshotWorkload workload, int number, long pool, int objects, long untilUs)
     {
         (_simCluster, _random, _workload, Number, _untilUs) = (simCluster, random, workload, number, untilUs);
-        Client = simCluster.AddClient();
+        Process = simCluster.AddClient();
         Objects =
         [
             .. Enumerable.Range(0, objects).Select(i => new ObjectId(
@@ -40,7 +41,7 @@ internal sealed class SnapshotWriter
 
     public int Number { get; }
 
-    public SimClient Client { get; }
+    public ClientProcess Process { get; }
 
     public IReadOnlyList<ObjectId> Objects { get; }
 
@@ -72,114 +73,94 @@ internal sealed class SnapshotWriter
             ? $"{Encoding.ASCII.GetString(v.Data).Replace('\0', '.')}{(v.Mark is null ? "" : $" ({v.Mark})")}"
             : "-"));
 
-    /// <param name="then">Receives all objects as of the snapshot. It is not called if the snapshot was removed.</param>
-    public void Read(SimClient reader, ulong snapshot, Action<ObjectValue[]> then)
+    /// <returns>All objects as of the snapshot, or null if they cannot be read, for example because it was removed.</returns>
+    public async Task<ObjectValue[]?> ReadAllAsync(ClientProcess reader, ulong snapshot)
     {
-        var values = new ObjectValue[Objects.Count];
-        int left = values.Length;
-        for (int i = 0; i < values.Length; i++)
+        OsdOpReply[] replies = await Task.WhenAll(Objects.Select(id => ReadAsync(reader, id.AtSnapshot(snapshot))));
+        return replies.All(static r => r.Status is OpStatus.Ok or OpStatus.NotFound) ? [.. replies.Select(ToObjectValue)] : null;
+    }
+
+    /// <summary>Writes until the time is up, or until a write is interrupted, which then remains in flight.</summary>
+    public async Task RunAsync()
+    {
+        while (_simCluster.Events.NowUs < _untilUs)
         {
-            int index = i;
-            reader.SendUnchecked(Objects[i].AtSnapshot(snapshot), [new ReadOp(0, 0), new GetXattrsOp()], reply =>
+            IReadOnlyList<SnapshotWriter> writers = _workload.Writers;
+            if (_random.NextBool(0.15) && writers.Count > 1)
             {
-                if (reply.Status is OpStatus.Ok or OpStatus.NotFound)
-                {
-                    values[index] = ToObjectValue(reply);
-                    if (--left == 0)
-                    {
-                        then(values);
-                    }
-                }
-            });
+                await ReadFromOtherWriterAsync(writers[(Number + 1 + _random.NextBelow(writers.Count - 1)) % writers.Count]);
+            }
+            else if (!await TryWriteAsync())
+            {
+                return;
+            }
+
+            _next = null;
+            await Process.DelayAsync(_random.NextInRange(0, 150_000));
         }
     }
 
-    public void Next()
+    private static Task<OsdOpReply> ReadAsync(ClientProcess reader, ObjectId id) =>
+        reader.ApplyAsync(id, new ReadOp(0, 0), new GetXattrsOp());
+
+    /// <returns>False if the outcome of the write is not known.</returns>
+    private async Task<bool> TryWriteAsync()
     {
-        if (_simCluster.Events.NowUs >= _untilUs || !Client.IsRunning)
-        {
-            return;
-        }
-
-        if (_random.NextBool(0.15) && _workload.Writers.Count > 1)
-        {
-            ReadFromOtherWriter(_workload.Writers[(Number + 1 + _random.NextBelow(_workload.Writers.Count - 1)) % _workload.Writers.Count]);
-            return;
-        }
-
         LearnOutOfBand(_random.Pick(_workload.Writers));
         int index = _random.NextBelow(Objects.Count);
-        ObjectValue before = _states[^1].Values[index];
-        (IReadOnlyList<ObjectOp> steps, ObjectValue after) = ChooseSteps(index, before);
         State last = _states[^1];
+        (IReadOnlyList<ObjectOp> steps, ObjectValue after) = ChooseSteps(index, last.Values[index]);
         _next = last with
         {
             Values = [.. last.Values.Select((v, i) => i == index ? after : v)], OutOfBand = new SortedDictionary<int, int>(_outOfBand),
         };
-        Client.SendUnchecked(Objects[index], steps, reply => OnReply(index, reply, steps));
-    }
-
-    private void OnReply(int index, OsdOpReply reply, IReadOnlyList<ObjectOp> steps)
-    {
-        switch (reply.Status)
+        OsdOpReply reply = await Process.ApplyAsync(Objects[index], steps);
+        bool isApplied = reply.Status == OpStatus.Ok;
+        if (reply.Status == OpStatus.OutcomeUnknown)
         {
-            case OpStatus.Ok:
-                CommitState();
-                break;
-            case OpStatus.OutcomeUnknown:
-                // The operation can no longer be applied, so reading the object shows whether it was.
-                Client.SendUnchecked(Objects[index], [new ReadOp(0, 0), new GetXattrsOp()], now =>
-                {
-                    if (ToObjectValue(now).Equals(_next!.Values[index]))
-                    {
-                        CommitState();
-                    }
-
-                    ScheduleNext();
-                });
-                return;
-            case OpStatus.NotFound or OpStatus.NoSpace or OpStatus.IoError or OpStatus.NoSuchSnapshot:
-                break;
-            default:
-                _workload.ReportViolation(
-                    "operations succeed during snapshots",
-                    $"{Objects[index]}: {string.Join(' ', steps)} failed with {reply.Status} {reply.Message}");
-                break;
+            // The operation can no longer be applied, so reading the object shows whether it was.
+            reply = await ReadAsync(Process, Objects[index]);
+            isApplied = ToObjectValue(reply).Equals(after);
         }
 
-        ScheduleNext();
-    }
+        if (reply.IsInterrupted())
+        {
+            return false;
+        }
 
-    private void CommitState() => _states.Add(_next!);
+        if (reply.Status is not (OpStatus.Ok or OpStatus.NotFound or OpStatus.NoSpace or OpStatus.IoError or OpStatus.NoSuchSnapshot))
+        {
+            _workload.ReportViolation(
+                "operations succeed during snapshots",
+                $"{Objects[index]}: {string.Join(' ', steps)} failed with {reply.Status} {reply.Message}");
+        }
 
-    private void ScheduleNext()
-    {
-        _next = null;
-        _simCluster.Events.Schedule(_random.NextInRange(0, 150_000), Next);
+        if (isApplied)
+        {
+            _states.Add(_next);
+        }
+
+        return true;
     }
 
     /// <summary>Learns another writer's progress through a channel that the cluster does not know about.</summary>
     private void LearnOutOfBand(SnapshotWriter other) => _outOfBand[other.Number] = other._states.Count - 1;
 
     /// <summary>Reads another writer's object, which makes this writer's later operations causally depend on what it saw.</summary>
-    private void ReadFromOtherWriter(SnapshotWriter other)
+    private async Task ReadFromOtherWriterAsync(SnapshotWriter other)
     {
         int index = _random.NextBelow(other.Objects.Count);
-        Client.SendUnchecked(other.Objects[index], [new ReadOp(0, 0), new GetXattrsOp()], reply =>
+        OsdOpReply reply = await ReadAsync(Process, other.Objects[index]);
+        ObjectValue seen = ToObjectValue(reply);
+        int state = other._states.FindIndex(s => s.Values[index].Equals(seen));
+        state = state < 0 && other._next?.Values[index].Equals(seen) == true ? other._states.Count : state;
+        if (reply.Status == OpStatus.Ok && state > 0)
         {
-            ObjectValue seen = ToObjectValue(reply);
-            int state = other._states.FindIndex(s => s.Values[index].Equals(seen));
-            state = state < 0 && other._next?.Values[index].Equals(seen) == true ? other._states.Count : state;
-            if (reply.Status == OpStatus.Ok && state > 0)
-            {
-                State last = _states[^1];
-                var workload = new SortedDictionary<int, int>(last.Seen.ToDictionary());
-                workload[other.Number] = Math.Max(state, workload.GetValueOrDefault(other.Number));
-                _states.Add(last with { Seen = workload });
-            }
-
-            ScheduleNext();
-        });
+            State last = _states[^1];
+            var newest = new SortedDictionary<int, int>(last.Seen.ToDictionary());
+            newest[other.Number] = Math.Max(state, newest.GetValueOrDefault(other.Number));
+            _states.Add(last with { Seen = newest });
+        }
     }
 
     private (IReadOnlyList<ObjectOp> Steps, ObjectValue After) ChooseSteps(int index, ObjectValue before)
@@ -201,7 +182,7 @@ internal sealed class SnapshotWriter
             11 => [new ZeroOp((ulong)_random.NextBelow(DataMax), (ulong)_random.NextInRange(1, DataMax))],
             _ => [new WriteFullOp(CreateValue()), new SetXattrOp("mark", CreateValue())],
         };
-        var operation = new Operation { Client = Number, Id = default, Object = Objects[index], Steps = steps, InvokedUs = 0 };
+        var operation = new Operation { Client = Number, Object = Objects[index], Steps = steps, InvokedUs = 0 };
         return (steps, SequentialObject.Apply(before, operation)!);
     }
 

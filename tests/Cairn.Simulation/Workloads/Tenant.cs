@@ -1,7 +1,9 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Simulation.Checkers;
+using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Randomness;
 
@@ -25,36 +27,38 @@ internal sealed class Tenant
     {
         (_simCluster, _random, _untilUs) = (simCluster, random, untilUs);
         simCluster.Monitor.Submit(SimCommands.AddClient(entity, AuthorizationChecker.ReadAndWrite));
-        Client = StartClient(entity, generation: 0);
+        StartProcess(entity, generation: 0);
     }
 
-    public SimClient Client { get; private set; }
+    public ClientProcess Process { get; private set; }
 
     /// <summary>Starts another process with a certificate of this generation. The previous process keeps waiting for its replies.</summary>
-    public void Restart(uint generation) => Client = StartClient(Client.Entity, Math.Max(generation, Client.Generation));
+    public void Restart(uint generation) => StartProcess(Process.Entity, Math.Max(generation, Process.Credential.Generation));
 
-    private SimClient StartClient(string entity, uint generation)
+    [MemberNotNull(nameof(Process))]
+    private void StartProcess(string entity, uint generation)
     {
-        SimClient client = _simCluster.AddClient(entity, generation);
-        for (int i = 0; i < Outstanding; i++)
+        ClientProcess process = Process = _simCluster.AddClient(entity, generation);
+        process.Start(async () =>
         {
-            ScheduleNext(client);
-        }
-
-        return client;
+            await Task.WhenAll(Enumerable.Range(0, Outstanding).Select(_ => RunAsync(process)));
+            process.Kill();
+        });
     }
 
-    private void ScheduleNext(SimClient client) => _simCluster.Events.Schedule(_random.NextInRange(0, ThinkMaxUs), () =>
+    private async Task RunAsync(ClientProcess process)
     {
-        if (client == Client && _simCluster.Events.NowUs < _untilUs)
+        while (true)
         {
+            await process.DelayAsync(_random.NextInRange(0, ThinkMaxUs));
+            if (process != Process || _simCluster.Events.NowUs >= _untilUs)
+            {
+                return;
+            }
+
             string name = _random.NextBelow(Objects).ToString(CultureInfo.InvariantCulture);
             ObjectOp step = _random.NextBool(0.5) ? new ReadOp(0, 0) : new WriteFullOp(BitConverter.GetBytes(_simCluster.Events.NowUs));
-            client.SendUnchecked(new ObjectId(Simulation.PoolId, client.Entity, name), [step], _ => ScheduleNext(client));
+            await process.ApplyAsync(new ObjectId(Simulation.PoolId, process.Entity, name), step);
         }
-        else if (client.PendingCount == 0)
-        {
-            client.Kill();
-        }
-    });
+    }
 }

@@ -1,0 +1,154 @@
+using System.Collections.Concurrent;
+using System.Globalization;
+using System.Runtime.ExceptionServices;
+using Cairn.Client;
+using Cairn.Client.Objecter;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Maps.History;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.DataPlane;
+using Cairn.Security;
+using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Network;
+using Cairn.Simulation.Randomness;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Simulation.Clients;
+
+/// <summary>
+/// A process on a simulated host that runs the product's <see cref="CairnClient"/>, for which it provides the network, the clock and the
+/// randomness. It starts with the monitors' newest map. Code that uses the client must be run with <see cref="Start"/>.
+/// </summary>
+public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnvironment
+{
+    private static readonly ConcurrentDictionary<string, CairnConfig> Configs = new();
+
+    private readonly SimCluster _simCluster;
+    private readonly SeededRandom _random;
+    private readonly ProcessContext _context;
+    private readonly SimMonitorSession _monitors;
+    private readonly List<SimConnection> _connections = [];
+    private int _tasks;
+
+    internal ClientProcess(SimCluster simCluster, int number, string entity, uint generation, string hostName)
+    {
+        _simCluster = simCluster;
+        _random = simCluster.Random.Fork();
+        _context = new ProcessContext(simCluster.Events);
+        Number = number;
+        HostName = hostName;
+        Credential = new Credential(EntityName.Parse(entity), generation);
+        Rights = new ClientPermissions(entity, generation);
+        Time = new ProcessClock(simCluster.Events, _context);
+        CairnConfig config = Configs.GetOrAdd(
+            entity, static name => CairnConfig.Load(null, name, [new("fsid", SimMonitor.Fsid), new("mon_host", "mon:3300")]));
+        _monitors = new SimMonitorSession(simCluster, this, _random, config.GetDuration("rados_mon_op_timeout"));
+        Client = new CairnClient(new CairnClientOptions(config) { Simulated = this });
+        simCluster.Network.Attach(Address, this);
+        Start(() => Client.ConnectAsync());
+        ScheduleTick();
+    }
+
+    public CairnClient Client { get; }
+
+    public int Number { get; }
+
+    public string HostName { get; }
+
+    public TimeProvider Time { get; }
+
+    public Credential Credential { get; }
+
+    /// <summary>The permissions that OSDs derive from its certificate.</summary>
+    public ClientPermissions Rights { get; }
+
+    public string Entity => Rights.Entity;
+
+    /// <summary>The blocklist key that identifies only this process.</summary>
+    public string BlocklistKey => string.Create(CultureInfo.InvariantCulture, $"{Entity}:{Client.Id}");
+
+    /// <summary>Whether a command to blocklist it has been submitted.</summary>
+    public bool IsBlocklisted { get; set; }
+
+    public Address Address => Address.Client(Number);
+
+    public bool IsRunning => !_context.IsKilled;
+
+    public bool IsFrozen => _context.IsFrozen;
+
+    /// <summary>The number of tasks from <see cref="Start"/> that have not completed. At the end of a run, there must be none.</summary>
+    public int UnfinishedTasks => IsRunning ? _tasks : 0;
+
+    int INetworkNode.ProcessNumber => 0;
+
+    /// <summary>Runs asynchronous code in this process. An exception that it does not handle fails the simulation.</summary>
+    public void Start(Func<Task> work)
+    {
+        _tasks++;
+        Run(() => _ = SuperviseAsync(work));
+    }
+
+    /// <summary>Waits for simulated time, rounded down to milliseconds.</summary>
+    public Task DelayAsync(long delayUs) => Task.Delay(TimeSpan.FromMicroseconds(delayUs), Time);
+
+    /// <summary>Simulates kill -9: none of its code runs again. Each request that it has sent may still take effect.</summary>
+    public void Kill() => _context.Kill();
+
+    /// <summary>Simulates SIGSTOP: its timers and incoming messages are held until <see cref="Thaw"/>, and its clock continues.</summary>
+    public void Freeze() => _context.Freeze();
+
+    public void Thaw() => _context.Thaw();
+
+    public void OnMaps(IReadOnlyList<OsdMap> maps, MapVersion? past, Epoch oldest) => Run(() => _monitors.OnMaps(maps, past));
+
+    public void OnConnectionLost(Address other) => Run(() =>
+    {
+        if (other == Address.Monitor)
+        {
+            _monitors.ResendCalls();
+        }
+
+        _connections.FindAll(c => c.Remote == other).ForEach(static c => c.Reset());
+    });
+
+    internal void Run(Action action) => _context.Run(action);
+
+    ulong IClientEnvironment.NextRandom() => _random.NextULong();
+
+    IMonitorSession IClientEnvironment.CreateMonitorSession(CairnConfig config, ILogger logger) => _monitors;
+
+    Task<IDataConnection> IClientEnvironment.ConnectAsync(OsdSession session, CancellationToken cancellationToken)
+    {
+        SimConnection connection = new(_simCluster, this, session, _random);
+        _connections.RemoveAll(static c => c.IsClosed);
+        _connections.Add(connection);
+        return connection.ConnectAsync().WaitAsync(cancellationToken);
+    }
+
+    bool IClientEnvironment.TryDeferSends(IDeferredSender sends) => false;
+
+    private async Task SuperviseAsync(Func<Task> work)
+    {
+        try
+        {
+            await work();
+            _tasks--;
+        }
+        catch (Exception e)
+        {
+            // Rethrow it from the event loop, where no task can swallow it.
+            _simCluster.Events.Schedule(0, () => ExceptionDispatchInfo.Throw(e));
+        }
+    }
+
+    private void ScheduleTick() => _simCluster.Events.Schedule(_random.NextInRange(500_000, 1_500_000), () => Run(() =>
+    {
+        ScheduleTick();
+        _monitors.RenewSubscription();
+        _monitors.ResendCalls();
+        _connections.FindAll(c => c.AwaitsReplies && _random.NextBool(_simCluster.Options.ResetShare)).ForEach(static c => c.Reset());
+    }));
+}
