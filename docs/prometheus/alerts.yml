@@ -107,6 +107,15 @@ groups:
         annotations:
           summary: "A pool is near its quota, or its OSDs are nearly full"
           command: "cairn health detail; cairn df"
+      - alert: CairnVolumeUnavailable
+        expr: >-
+          (ceph_health_detail{name=~"VOLUME_CATALOG_UNAVAILABLE|VOLUME_DAMAGED|VOLUME_IO_BLOCKED|VOLUME_OPERATION_INTERRUPTED"} == 1)
+          unless on (cluster, name) cairn_health_muted
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Volumes need attention: {{ $labels.name }}"
+          command: "cairn health detail; cairn volume ls"
       - alert: CairnTooManyPgs
         expr: (ceph_health_detail{name="TOO_MANY_PGS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1h
@@ -228,7 +237,7 @@ groups:
       - alert: CairnPersistentWarning
         expr: >-
           (ceph_health_detail{name=~"DAEMON_METRICS_UNAVAILABLE|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS"} == 1
-          or ceph_health_detail{name=~"POOL_NO_REDUNDANCY|TOO_MANY_SNAPSHOTS|TOO_FEW_OSDS"} == 1)
+          or ceph_health_detail{name=~"POOL_NEAR_MAP_LIMIT|POOL_NO_REDUNDANCY|TOO_MANY_SNAPSHOTS|TOO_FEW_OSDS"} == 1)
           unless on (cluster, name) cairn_health_muted
         for: 1d
         labels: { severity: warning }

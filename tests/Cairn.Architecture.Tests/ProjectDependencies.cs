@@ -22,7 +22,7 @@ internal static class ProjectDependencies
         ["Cairn.Hosting"] = ["Cairn.Messaging"],
         ["Cairn.Daemons"] = ["Cairn.Hosting", "Cairn.Metrics"],
         ["Cairn.Osd"] = ["Cairn.Pg", "Cairn.Store", "Cairn.Messaging", "Cairn.Daemons"],
-        ["Cairn.Monitor"] = ["Cairn.Monitor.State", "Cairn.Messaging", "Cairn.Daemons"],
+        ["Cairn.Monitor"] = ["Cairn.Monitor.State", "Cairn.Messaging", "Cairn.Daemons", "Cairn.Client"],
         ["Cairn.Client"] = ["Cairn.Messaging"],
         ["Cairn.Volumes"] = ["Cairn.Client"],
         ["Cairn.Nbd"] = ["Cairn.Volumes", "Cairn.Daemons"],

@@ -58,7 +58,7 @@ public sealed class ProjectDependenciesTests
     }
 
     [Fact]
-    public void The_simulation_references_only_the_core_and_the_client_library() => Assert.Empty(
+    public void The_simulation_references_only_the_core_and_the_client_libraries() => Assert.Empty(
         ProjectFile.GetReferences(ProjectFile.FindProjects("tests")["Cairn.Simulation"])
-            .Except(ProjectDependencies.Core).Except(["Cairn.Client", "Cairn.Messaging"]));
+            .Except(ProjectDependencies.Core).Except(["Cairn.Client", "Cairn.Messaging", "Cairn.Volumes"]));
 }

@@ -1,5 +1,7 @@
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Maps.Volumes;
+using Cairn.Volumes;
 
 namespace Cairn.Cluster.Tests;
 
@@ -16,7 +18,11 @@ public sealed class RescueTests
         await using TestCluster cluster = await StartAsync();
         string backup = Path.Combine(cluster.DataDirectory, "backup");
         await cluster.CairnAsync("config", "set", "osd", "osd_max_backfills", "2");
+        await cluster.CreatePoolAsync("early", pgs: 1);
+        await cluster.CairnAsync("volume", "create", "early/old-name", "1M");
         await cluster.CairnAsync("mon", "backup", backup);
+        await cluster.CairnAsync("volume", "rename", "early/old-name", "new-name");
+        await WaitForDirectoryEntryAsync(cluster, "early", VolumeDirectory.GetNameKey("new-name"));
         await LoseMonitorsAndRecoverAsync(
             cluster,
             lost: ["mon.a", "mon.b", "mon.c"],
@@ -30,6 +36,7 @@ public sealed class RescueTests
                 (await RescueAsync(cluster, "restore", backup)).EnsureSuccess();
             });
         Assert.Contains("osd_max_backfills", await cluster.CairnAsync("config", "dump"), StringComparison.Ordinal);
+        await cluster.CairnAsync("volume", "status", "early/new-name");
     }
 
     [Fact]
@@ -111,6 +118,7 @@ public sealed class RescueTests
         await using var writes = new WriteRecorder(data);
         writes.Start();
         await writes.WaitForMoreAsync(100);
+        await CreateVolumesAsync(cluster, client);
         await cluster.CairnAsync("auth", "add", "client.late", "mon", "allow r", "osd", "allow r pool=data");
         await cluster.CairnAsync("osd", "crush", "rule", "create-replicated", "late", "default", "osd");
         await cluster.CairnAsync("pool", "set", "data", "quota_max_objects", "100000");
@@ -136,6 +144,7 @@ public sealed class RescueTests
         await writes.WaitForMoreAsync(100);
         await writes.StopAsync();
         await writes.VerifyAsync(data);
+        await VerifyVolumesAsync(cluster, client);
 
         // The other monitors are recreated from scratch.
         await cluster.DevAsync("add-mon");
@@ -145,6 +154,48 @@ public sealed class RescueTests
         {
             Assert.DoesNotContain("its pool was removed", await File.ReadAllTextAsync(log), StringComparison.Ordinal);
         }
+    }
+
+    private static async Task CreateVolumesAsync(TestCluster cluster, CairnClient client)
+    {
+        await cluster.CreatePoolAsync("clones", pgs: 1);
+        VolumePool data = await VolumePool.OpenAsync(client, "data");
+        await using (Volume golden = await data.OpenAsync(await data.CreateAsync("golden", 1 << 20)))
+        {
+            await golden.WriteAsync(0, "then"u8.ToArray());
+            await data.Snapshots.CreateAsync("golden", "v1");
+            await golden.WriteAsync(0, "late"u8.ToArray());
+        }
+
+        await data.Clones.CreateAsync("golden", "v1", "clone", await VolumePool.OpenAsync(client, "clones"));
+        VolumeInfo removed = await data.CreateAsync("removed", 1 << 20);
+        await data.RemoveAsync(removed);
+        await WaitForDirectoryEntryAsync(cluster, "clones", VolumeDirectory.GetNameKey("clone"));
+        await WaitForDirectoryEntryAsync(cluster, "data", $"trash/{removed.Id}");
+    }
+
+    /// <summary>A command waits only briefly for the backup of the catalog, which may take longer on a busy machine.</summary>
+    private static async Task WaitForDirectoryEntryAsync(TestCluster cluster, string pool, string key)
+    {
+        await using CairnClient client = await cluster.ConnectAsync();
+        PoolContext context = await client.OpenPoolAsync(pool);
+        await Hang.UntilAsync(async () => (await context.FindObjectsAsync([VolumeDirectory.ObjectName]))[0]
+            && (await context.GetOmapAsync(VolumeDirectory.ObjectName, [key])).Count == 1);
+    }
+
+    private static async Task VerifyVolumesAsync(TestCluster cluster, CairnClient client)
+    {
+        await Hang.UntilAsync(() => cluster.TryCairnAsync("volume", "ls"), static list => list.ExitCode == 0); // All pools are loaded.
+        VolumePool data = await VolumePool.OpenAsync(client, "data");
+        Assert.Equal(1 << 20, (await data.GetAsync("golden")).Size);
+        Assert.Equal("v1", Assert.Single(await data.Snapshots.ListAsync("golden")).Name);
+        await data.Trash.RestoreAsync("removed");
+        ErrorAssert.Printed(ErrorCode.VolumeHasClones, (await cluster.TryCairnAsync("volume", "rm", "data/golden")).Error, "clones/clone");
+
+        await using Volume clone = await (await VolumePool.OpenAsync(client, "clones")).OpenAsync("clone", readOnly: true);
+        byte[] read = new byte[4];
+        await clone.ReadAsync(0, read);
+        Assert.Equal("then"u8.ToArray(), read);
     }
 
     private static async Task<string> DescribeAsync(TestCluster cluster) => string.Join(

@@ -1,17 +1,18 @@
 using System.Globalization;
-using System.Text;
 using Cairn.Client;
-using Cairn.Client.Namespaces;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Maps.Namespaces;
+using Cairn.Volumes;
 
 namespace Cairn.Cluster.Tests;
 
 /// <summary>
-/// Tests a volume's namespace with real daemons: takeover, restriction to the volumes profile, and removal with no client present.
+/// Tests a volume with real daemons: takeover, restriction to the volumes profile, and removal with no client present.
 /// </summary>
 public sealed class VolumeWriterTests(SharedCluster shared)
 {
+    private const int ObjectBytes = 64 << 10;
+
     private static readonly int TakeoverCount =
         int.Parse(Environment.GetEnvironmentVariable("CAIRN_TAKE_OVERS") ?? "20", CultureInfo.InvariantCulture);
 
@@ -26,69 +27,72 @@ public sealed class VolumeWriterTests(SharedCluster shared)
         await cluster.CreatePoolAsync("vms", pgs: 8);
         await using CairnClient one = await ConnectHostAsync(cluster, "h1");
         await using CairnClient two = await ConnectHostAsync(cluster, "h2");
-        await AlternateTakeoversAsync([one, two]);
+        VolumePool[] hosts = [await VolumePool.OpenAsync(one, "vms"), await VolumePool.OpenAsync(two, "vms")];
+        VolumeInfo info = await hosts[0].CreateAsync("db", Names.Length * ObjectBytes, ObjectBytes);
+        await AlternateTakeoversAsync(hosts);
         await AssertConfinedAsync(cluster, one);
 
-        PoolContext volume = await OpenAsync(two);
-        NamespaceManager control = two.GetNamespaceManager(volume);
-        await control.MoveToTrashAsync(two.Map.Epoch, TimeSpan.FromDays(7), "db", "note"u8.ToArray(), TestCancellation);
-        await Assert.ThrowsAsync<FencedException>(() => volume.WriteFullAsync(Names[0], "late"u8.ToArray()));
-        await control.RestoreAsync(TestCancellation);
-        Assert.Equal(Names.Length, Count(await volume.FindObjectsAsync(Names, TestCancellation)));
-        await control.MoveToTrashAsync(two.Map.Epoch, TimeSpan.Zero, "db", default, TestCancellation);
-        await Hang.UntilAsync(() => Task.FromResult(two.Map.Namespaces.Count == 0));
+        PoolContext objects = (await two.OpenPoolAsync("vms")).WithNamespace(VolumeNamespace.GetName(info.Id));
+        await hosts[1].RemoveAsync("db");
+        await Assert.ThrowsAsync<FencedException>(() => objects.WriteFullAsync(Names[0], "late"u8.ToArray()));
+        await hosts[1].Trash.RestoreAsync("db");
+        Assert.Equal(Names.Length, Count(await objects.FindObjectsAsync(Names, TestCancellation)));
+        await hosts[1].RemoveAsync("db");
+        string[] purge = ["volume", "trash", "purge", "vms/db"];
+        ErrorAssert.Printed(ErrorCode.PermissionDenied, (await cluster.TryCairnAsync(["--id", "h2", .. purge])).Error, "volumes-admin");
+        await cluster.CairnAsync(purge);
+        await Hang.UntilAsync(async () => (await hosts[1].Trash.ListAsync()).Count == 0);
 
-        Assert.Equal(0, Count(await volume.FindObjectsAsync(Names, TestCancellation)));
-        await Assert.ThrowsAsync<FencedException>(() => volume.WriteFullAsync(Names[0], "late"u8.ToArray()));
+        Assert.Equal(0, Count(await objects.FindObjectsAsync(Names, TestCancellation)));
+        await Assert.ThrowsAsync<FencedException>(() => objects.WriteFullAsync(Names[0], "late"u8.ToArray()));
     }
 
     /// <summary>
     /// At each takeover, the previous owner has writes in flight. None of them may be applied once the new owner has the lock.
     /// </summary>
-    private static async Task AlternateTakeoversAsync(CairnClient[] hosts)
+    private static async Task AlternateTakeoversAsync(VolumePool[] hosts)
     {
-        PoolContext[] volumes = [await OpenAsync(hosts[0]), await OpenAsync(hosts[1])];
+        long[] offsets = [.. Enumerable.Range(0, Names.Length).Select(static i => (long)i * ObjectBytes)];
+        Volume? previous = null;
         Task[] late = [];
         for (int i = 0; i < TakeoverCount; i++)
         {
-            CairnClient host = hosts[i % 2];
-            PoolContext volume = volumes[i % 2];
-            await AcquireAsync(host, host.GetNamespaceManager(volume));
-            byte[] mine = Encoding.UTF8.GetBytes($"{i}");
-            await Task.WhenAll(Names.Select(n => volume.WriteFullAsync(n, mine)));
+            Volume volume = await hosts[i % 2].OpenAsync("db");
+            byte[] mine = BitConverter.GetBytes(i);
+            await Task.WhenAll(offsets.Select(offset => volume.WriteAsync(offset, mine).AsTask()));
             foreach (Task write in late)
             {
                 if (await Record.ExceptionAsync(() => write) is { } refused)
                 {
-                    Assert.IsType<FencedException>(refused);
+                    Assert.IsType<VolumeLockException>(refused);
                 }
             }
 
-            foreach (string name in Names)
+            foreach (long offset in offsets)
             {
-                Assert.Equal(mine, await volume.ReadAsync(name));
+                byte[] read = new byte[mine.Length];
+                await volume.ReadAsync(offset, read);
+                Assert.Equal(mine, read);
             }
 
-            late = [.. Enumerable.Range(0, 64).Select(n => volume.WriteFullAsync(Names[n % Names.Length], "late"u8.ToArray()))];
+            await (previous?.DisposeAsync() ?? ValueTask.CompletedTask);
+            previous = volume;
+            late = [.. Enumerable.Range(0, 64).Select(n => volume.WriteAsync(offsets[n % offsets.Length], "late"u8.ToArray()).AsTask())];
         }
 
         await Task.WhenAll(late);
-    }
-
-    private static async Task AcquireAsync(CairnClient host, NamespaceManager control)
-    {
-        while (await Record.ExceptionAsync(() => control.AcquireAsync(host.Map.Epoch, false, Names, TestCancellation)) is { } changed)
-        {
-            Assert.IsType<NamespaceChangedException>(changed); // The map with the previous owner had not arrived yet.
-        }
+        await previous!.DisposeAsync();
     }
 
     private static async Task AssertConfinedAsync(TestCluster cluster, CairnClient host)
     {
         PoolContext pool = await host.OpenPoolAsync("vms");
-        await pool.WriteFullAsync("volumes", "directory"u8.ToArray());
-        CairnException refused = await Assert.ThrowsAsync<CairnException>(() => pool.WriteFullAsync("others", "data"u8.ToArray()));
-        Assert.Equal(CairnStatus.PermissionDenied, refused.Status);
+        foreach (string name in new[] { "volumes", "others" })
+        {
+            CairnException refused = await Assert.ThrowsAsync<CairnException>(() => pool.WriteFullAsync(name, "data"u8.ToArray()));
+            Assert.Equal(CairnStatus.PermissionDenied, refused.Status);
+        }
+
         ProcessResult run = await cluster.TryCairnAsync("--id", "h1", "pool", "create", "mine");
         Assert.Equal(1, run.ExitCode);
         ErrorAssert.Printed(ErrorCode.PermissionDenied, run.Error, "client.h1", "'profile volumes pool=vms'");
@@ -101,9 +105,6 @@ public sealed class VolumeWriterTests(SharedCluster shared)
         await cluster.CairnAsync("auth", "add", $"client.{name}", "mon", Profile, "osd", Profile);
         return await CairnClient.ConnectAsync(CairnClientOptions.FromFile(cluster.ConfPath, $"client.{name}"), TestCancellation);
     }
-
-    private static async Task<PoolContext> OpenAsync(CairnClient host) =>
-        (await host.OpenPoolAsync("vms")).WithNamespace(VolumeNamespace.GetName("db"));
 
     private static int Count(System.Collections.BitArray bits) => bits.Cast<bool>().Count(static b => b);
 }

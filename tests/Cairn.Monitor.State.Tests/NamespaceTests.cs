@@ -10,7 +10,7 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Tests;
 
-/// <summary>Tests namespace locks and the trash.</summary>
+/// <summary>Tests namespace locks and the trash, which clients use directly for volumes until the monitors own the catalog.</summary>
 public sealed class NamespaceTests
 {
     private const string Volume = "volume:db";
@@ -18,7 +18,7 @@ public sealed class NamespaceTests
 
     private static readonly NamespaceId Id = new(1, Volume);
 
-    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest, logFeatureLevel: FeatureGates.Operations);
 
     public NamespaceTests() => _world.CreatePool("vms");
 
@@ -168,7 +168,7 @@ public sealed class NamespaceTests
     [Fact]
     public void Locking_is_refused_while_an_OSD_runs_an_older_release_and_such_OSDs_cannot_boot_afterward()
     {
-        World world = World.WithOsds(2, featureLevel: FeatureGates.Latest);
+        World world = World.WithOsds(2, featureLevel: FeatureGates.Latest, logFeatureLevel: FeatureGates.Operations);
         world.CreatePool("vms", size: 2);
         world.MarkDown(1);
         world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 2) });

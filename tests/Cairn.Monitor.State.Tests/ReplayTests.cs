@@ -5,21 +5,23 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Balancing;
+using Cairn.Monitor.State.Tests.Volumes;
+using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Tests;
 
 /// <summary>
-/// Replays logs recorded at each feature level and compares the resulting maps. If a code change breaks this test, the change needs a new
+/// Replays logs recorded at each feature level and compares the maps and volumes. If a code change breaks this test, the change needs a new
 /// level in <see cref="FeatureGates"/>.
 /// </summary>
 public sealed class ReplayTests
 {
     private static readonly string Vectors = Path.Combine(AppContext.BaseDirectory, "Vectors");
 
-    // The log of the latest level is recorded when work on the next one begins, because its meaning may change until it is released.
-    public static TheoryData<uint> FeatureLevels => [.. Enumerable.Range(0, (int)FeatureGates.Latest).Select(static v => (uint)v)];
+    // The log of the latest level may be recorded again until that level is released.
+    public static TheoryData<uint> FeatureLevels => [.. Enumerable.Range(0, (int)FeatureGates.Latest + 1).Select(static v => (uint)v)];
 
     [Theory]
     [MemberData(nameof(FeatureLevels))]
@@ -51,6 +53,25 @@ public sealed class ReplayTests
         {
             World world = World.WithOsds(8, perHost: 2, logFeatureLevel: level);
             GenerateHistory(world, new Random(seed));
+            RecordStates(world);
+        }
+
+        for (int seed = 1; seed <= 3 && level >= FeatureGates.VolumeCatalog; seed++)
+        {
+            CatalogWorld catalog = new(CatalogWorld.CreateCluster(level));
+            RandomVolumeCommands commands = new(catalog, new Random(seed));
+            for (int i = 0; i < 300; i++)
+            {
+                commands.Step();
+            }
+
+            RecordStates(catalog.World);
+        }
+
+        File.WriteAllText(Path.ChangeExtension(path, "epochs"), epochs.ToString());
+
+        void RecordStates(World world)
+        {
             MonitorState state = MonitorState.Empty;
             foreach (LogEntry entry in world.Log)
             {
@@ -59,8 +80,6 @@ public sealed class ReplayTests
                 epochs.AppendLine(Describe(state));
             }
         }
-
-        File.WriteAllText(Path.ChangeExtension(path, "epochs"), epochs.ToString());
     }
 
     // A log contains several clusters, one after the other.
@@ -69,7 +88,13 @@ public sealed class ReplayTests
 
     private static string Describe(MonitorState state) =>
         string.Create(
-            CultureInfo.InvariantCulture, $"{state.Epoch.Value} {Convert.ToHexStringLower(SHA256.HashData(state.Map!.Encode()))[..16]}");
+            CultureInfo.InvariantCulture,
+            $"{state.Epoch.Value} {Hash(state.Map!.Encode())}{string.Concat(state.Volumes.Pools.Values.Select(DescribeCatalog))}");
+
+    private static string DescribeCatalog(PoolCatalog pool) =>
+        pool.Volumes.IsEmpty ? "" : " " + Hash([.. pool.Volumes.Values.SelectMany(static v => v.ToWire().ToByteArray())]);
+
+    private static string Hash(ReadOnlySpan<byte> bytes) => Convert.ToHexStringLower(SHA256.HashData(bytes))[..16];
 
     private static void GenerateHistory(World world, Random random)
     {

@@ -51,7 +51,7 @@ public sealed class ScheduleTests
         Assert.Equal(1ul, Assert.Single(_world.Map.GetSnapshots(1, "a").All).Id);
         Assert.Equal(1ul, Assert.Single(_world.Map.GetSnapshots(1, "b").All).Id);
         _world.NowMs += Minute;
-        Assert.Empty(SnapshotScheduleEvaluator.FindDueSchedules(_world.Map, _world.NowMs));
+        Assert.Empty(SnapshotScheduleEvaluator.FindDueSchedules(_world.Map, _world.State.Volumes, _world.NowMs));
     }
 
     [Fact]
@@ -96,7 +96,7 @@ public sealed class ScheduleTests
         SetSchedule("a", "hourly=3");
         AdvanceTime(Hour - (30 * Minute)); // On the hour.
         int count = _world.Map.GetSnapshots(1, "a").Count;
-        Assert.Empty(SnapshotScheduleEvaluator.FindDueSchedules(_world.Map, _world.NowMs - 1000));
+        Assert.Empty(SnapshotScheduleEvaluator.FindDueSchedules(_world.Map, _world.State.Volumes, _world.NowMs - 1000));
         Assert.Equal(1, count);
     }
 
@@ -148,7 +148,7 @@ public sealed class ScheduleTests
     private void AdvanceTime(long ms)
     {
         _world.NowMs += ms;
-        if (SnapshotScheduleEvaluator.FindDueSchedules(_world.Map, _world.NowMs + _world.WallAheadMs).Any())
+        if (SnapshotScheduleEvaluator.FindDueSchedules(_world.Map, _world.State.Volumes, _world.NowMs + _world.WallAheadMs).Any())
         {
             _world.Apply(new Change { SnapshotsDue = new SnapshotsDue() });
         }

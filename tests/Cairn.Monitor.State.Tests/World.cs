@@ -12,12 +12,10 @@ internal sealed class World
 {
     private ulong _ids;
 
-    private readonly uint _featureLevel;
-
     /// <param name="featureLevel">The feature level at which the log is written.</param>
     public World(uint featureLevel = FeatureGates.Latest)
     {
-        _featureLevel = featureLevel;
+        LogFeatureLevel = featureLevel;
         Apply(new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Fsid) } });
     }
 
@@ -28,7 +26,9 @@ internal sealed class World
 
     public static Guid Fsid { get; } = new(1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11);
 
-    public MonitorState State { get; private set; } = MonitorState.Empty;
+    public uint LogFeatureLevel { get; set; }
+
+    public MonitorState State { get; set; } = MonitorState.Empty;
 
     public OsdMap Map => State.Map!;
 
@@ -60,7 +60,7 @@ internal sealed class World
 
     public IReadOnlyList<ChangeResult> Apply(params Change[] changes)
     {
-        LogEntry entry = new() { StampUnixMs = NowMs + WallAheadMs, ClockMs = NowMs, Limits = Limits, FeatureLevel = _featureLevel };
+        LogEntry entry = new() { StampUnixMs = NowMs + WallAheadMs, ClockMs = NowMs, Limits = Limits, FeatureLevel = LogFeatureLevel };
         entry.Changes.AddRange(changes);
         Log.Add(entry);
         AppliedEntry applied = State.Apply(entry);
@@ -75,7 +75,7 @@ internal sealed class World
     {
         Command copy = command.Clone();
         copy.Id = copy.Id.IsEmpty ? WireGuid.Write(new Guid((int)++_ids, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)) : copy.Id;
-        Sender? sender = _featureLevel < FeatureGates.ClusterLog
+        Sender? sender = LogFeatureLevel < FeatureGates.ClusterLog
             ? null
             : new() { Entity = "client.admin", CommandLine = CommandFormatter.Format(copy, Map) };
         return new Change { Command = copy, Sender = sender };

@@ -94,6 +94,13 @@ internal sealed class TestQuorum : IDisposable
                 await quorum.WaitUntilListeningAsync(name);
             }
 
+            // The leader enables the volume catalog by itself, which would otherwise add an epoch in the middle of a test.
+            Cairn.Maps.OsdMap map = await quorum.WaitForMapAsync(quorum.Names[0]);
+            while (map.VolumeFences is null && !options.Contains("mon_debug_max_feature_level", StringComparison.Ordinal))
+            {
+                map = await quorum.WaitForMapAsync(quorum.Names[0], atLeast: map.Epoch.Value + 1);
+            }
+
             return quorum;
         }
         catch

@@ -1,27 +1,19 @@
 using System.Collections.Concurrent;
 using System.Reflection;
 using System.Runtime.Loader;
+using System.Text.RegularExpressions;
 using Microsoft.CodeAnalysis;
 using Microsoft.CodeAnalysis.CSharp;
 
 namespace Cairn.Simulation.Mutants;
 
 /// <summary>
-/// A separate simulator instance that uses a copy of one core project with a bug injected. The copy is compiled in memory and loaded next
+/// A separate simulator instance that uses a copy of one project with a bug injected. The copy is compiled in memory and loaded next
 /// to the real one.
 /// </summary>
-public sealed class MutantCore
+public sealed partial class MutantCore
 {
-    /// <summary>The implicit usings that the SDK generates, and the attribute that makes internals visible.</summary>
-    private const string Generated = """
-        global using System;
-        global using System.Collections.Generic;
-        global using System.IO;
-        global using System.Linq;
-        global using System.Threading;
-        global using System.Threading.Tasks;
-        [assembly: System.Runtime.CompilerServices.InternalsVisibleTo("Cairn.Simulation")]
-        """;
+    private const string Generated = """[assembly: System.Runtime.CompilerServices.InternalsVisibleTo("Cairn.Simulation")]""";
 
     private static readonly ConcurrentDictionary<(string File, string Text), SyntaxTree> Trees = new();
 
@@ -79,7 +71,7 @@ public sealed class MutantCore
     /// <summary>Returns the patched project's path, such as "src/core/Cairn.Pg".</summary>
     private static string GetProjectPath(SourcePatch patch) => string.Join('/', patch.Files.First().Split('/').Take(3));
 
-    /// <summary>Returns the project's source files with the bug applied, and the files generated from its protocol definitions.</summary>
+    /// <summary>Returns the project's source files with the bug applied, and the generated files: protocols and global usings.</summary>
     /// <exception cref="InvalidOperationException">The patch no longer applies.</exception>
     private static List<(string File, string Text)> ReadSources(string root, SourcePatch patch)
     {
@@ -92,10 +84,11 @@ public sealed class MutantCore
             string file = Path.GetRelativePath(root, path);
             bool isBuilt = file.StartsWith($"{project}/obj/", StringComparison.Ordinal)
                 || file.StartsWith($"{project}/bin/", StringComparison.Ordinal);
-            if (!isBuilt || file.StartsWith($"{project}/obj/Release/net10.0/cairn/", StringComparison.Ordinal))
+            if (!isBuilt || file.StartsWith($"{project}/obj/Release/net10.0/cairn/", StringComparison.Ordinal)
+                || file == $"{project}/obj/Release/net10.0/{Path.GetFileName(project)}.GlobalUsings.g.cs")
             {
                 unused.Remove(file);
-                sources.Add((file, patch.Apply(file, File.ReadAllText(path))));
+                sources.Add((file, GeneratedPattern().Replace(patch.Apply(file, File.ReadAllText(path)), "$2 Regex $3() => new($1);")));
             }
         }
 
@@ -105,8 +98,12 @@ public sealed class MutantCore
                 $"mutant {patch.Name} changes files that are not in {project}: {string.Join(", ", unused)}");
     }
 
+    /// <summary>Finds the regular expressions that need a source generator, which does not run here.</summary>
+    [GeneratedRegex(@"\[GeneratedRegex\((.*?)\)\]\s+(\w+ static) partial Regex (\w+)\(\);", RegexOptions.Singleline)]
+    private static partial Regex GeneratedPattern();
+
     /// <returns>The first violation that the simulator found with this seed, or null if there is none.</returns>
-    public string? Run(ulong seed) => _run.CreateDelegate<Func<ulong, string?>>()(seed);
+    public string? Run(ulong seed, bool? volumes) => _run.CreateDelegate<Func<ulong, bool?, string?>>()(seed, volumes);
 
     /// <summary>
     /// Loads the mutated project, and separate copies of all other product and simulator assemblies so that they do not bind to the real

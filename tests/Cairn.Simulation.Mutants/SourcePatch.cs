@@ -18,6 +18,9 @@ public sealed class SourcePatch
 
     public string Bug { get; }
 
+    /// <summary>True if only volume scenarios can find the bug, which its name indicates. Null selects the usual mix.</summary>
+    public bool? Volumes => Name.Contains("-volume-", StringComparison.Ordinal) ? true : null;
+
     public IEnumerable<string> Files => _hunks.Select(static h => h.File).Distinct();
 
     public static SourcePatch Read(string path)

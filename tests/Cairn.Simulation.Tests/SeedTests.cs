@@ -41,7 +41,7 @@ public sealed class SeedTests(SeedTests.SimulationRuns simulationRuns) : IClassF
 
         /// <summary>Further batches run only while a common path is not covered. Long campaigns: <c>scripts/soak sim</c>.</summary>
         private const int CountMin = 40;
-        private const int CountMax = 150;
+        private const int CountMax = 220;
         private const int Batch = 10;
 
         public SimulationRuns()

@@ -6,5 +6,6 @@ namespace Cairn.Simulation;
 public static class MutantEntryPoint
 {
     /// <returns>The first violation, or null if there is none.</returns>
-    public static string? Run(ulong seed) => Simulation.Run(seed, Scenario.FromSeed(seed)).Violations.FirstOrDefault()?.ToString();
+    public static string? Run(ulong seed, bool? volumes) =>
+        Simulation.Run(seed, Scenario.FromSeed(seed, new ScenarioOverrides { Volumes = volumes })).Violations.FirstOrDefault()?.ToString();
 }

@@ -9,7 +9,7 @@ using Cairn.Simulation.Workloads;
 namespace Cairn.Simulation;
 
 /// <summary>The definition of a simulation: a cluster, its workloads, and its faults.</summary>
-public sealed record Scenario
+public sealed partial record Scenario
 {
     public required ClusterOptions Cluster { get; init; }
 
@@ -36,6 +36,11 @@ public sealed record Scenario
 
     public static Scenario FromSeed(ulong seed, ScenarioOverrides limits)
     {
+        if (CreateVolumeScenario(new SeededRandom(seed ^ 0x7012e5), limits) is { } volumes)
+        {
+            return volumes;
+        }
+
         var random = new SeededRandom(seed ^ 0x5ce7a410);
         int drawnOsds = (int)random.NextInRange(5, 9);
         int osds = limits.Osds ?? drawnOsds;

@@ -13,6 +13,9 @@ public sealed record ScenarioOverrides
     /// <summary>Whether all scenarios are disasters or none is.</summary>
     public bool? Disaster { get; init; }
 
+    /// <summary>Whether all scenarios are about volumes or none is.</summary>
+    public bool? Volumes { get; init; }
+
     /// <summary>The simulated duration of the fault phase, in seconds.</summary>
     public int? Seconds { get; init; }
 
@@ -21,5 +24,6 @@ public sealed record ScenarioOverrides
         Osds is { } osds ? FormattableString.Invariant($" --osds {osds}") : "",
         Faults.Count > 0 ? $" --faults {string.Join(',', Faults)}" : "",
         Disaster is { } disaster ? $" --disasters {(disaster ? "all" : "none")}" : "",
+        Volumes is { } volumes ? $" --volumes {(volumes ? "all" : "none")}" : "",
         Seconds is { } seconds ? FormattableString.Invariant($" --seconds {seconds}") : "");
 }

@@ -9,6 +9,7 @@ using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Faults;
 using Cairn.Simulation.History;
 using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Volumes;
 
 namespace Cairn.Simulation;
 
@@ -51,10 +52,12 @@ public sealed class Simulation
             simulation._violations.Add(new Violation("no daemon crashes", e.ToString()));
         }
 
+        var volumes = scenario.Workload as VolumeWorkload;
+        simulation._violations.InsertRange(0, volumes?.Violations ?? []);
         SimCluster simCluster = simulation._simCluster;
         return new SimulationResult(
-            seed, simulation._violations, simCluster.Operations.Count, simCluster.Events.ProcessedCount, simCluster.Events.NowUs,
-            simCluster.Coverage, trace);
+            seed, simulation._violations, volumes?.Operations ?? simCluster.Operations.Count, simCluster.Events.ProcessedCount,
+            simCluster.Events.NowUs, simCluster.Coverage, trace);
     }
 
     private void Run()
@@ -145,8 +148,8 @@ public sealed class Simulation
         {
             RunUntil(_simCluster.Events.NowUs + 500_000);
             bool isStable = _simCluster.IsClean && _simCluster.Clients.All(static c => c.UnfinishedTasks == 0)
-                && _simCluster.Operations.Count > 0
-                && _simCluster.Monitor.Map.GetLastTrimEpoch(PoolId) == Epoch.None;
+                && (_simCluster.Operations.Count > 0 || _scenario.Workload is VolumeWorkload)
+                && _simCluster.Monitor.Map.Pools.Keys.All(p => _simCluster.Monitor.Map.GetLastTrimEpoch(p) == Epoch.None);
             stableChecks = isStable ? stableChecks + 1 : 0;
             if (stableChecks >= 4 && _simCluster.Events.NowUs > _scenario.FaultsUs + 10_000_000)
             {

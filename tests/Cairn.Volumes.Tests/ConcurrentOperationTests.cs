@@ -1,205 +1,189 @@
 using Cairn.Client;
-using Cairn.Client.Tests.Fakes;
-using Cairn.Maps.Commands;
 using Cairn.Objects.Operations;
-using Cairn.Volumes.Directory;
-using static Cairn.Volumes.Tests.SnapshotTests;
+using Cairn.Simulation.Network;
 
 namespace Cairn.Volumes.Tests;
 
 /// <summary>Tests operations that race with cloning a volume, restoring it, or removing a snapshot.</summary>
 public sealed class ConcurrentOperationTests
 {
-    private const int ObjectSize = 64 << 10;
+    [Fact]
+    public void An_in_flight_read_from_the_parent_survives_removal_of_the_parent_snapshot() => Simulate(async world =>
+    {
+        await world.CreateCloneAsync(objects: 1);
+        await using Volume clone = await world.Pool.OpenAsync("c", readOnly: true);
+        await ReadAllAsync(clone);
+        world.InterceptReplies((_, reply) =>
+        {
+            world.BlockOsds(world.Process); // The clone has no such object, so the next request is for the parent's.
+            return reply;
+        });
+        Task<byte[]> reading = ReadAllAsync(clone);
+        await world.DelayAsync(1);
 
-    private static readonly TimeSpan Limit = VolumeTestContext.Limit;
+        VolumePool other = (await world.AddHostAsync("other")).Pool;
+        await other.Clones.FlattenAsync("c");
+        await other.Snapshots.RemoveAsync("v", ["s"]);
+        Assert.False(reading.IsCompleted);
+        world.Process.InterceptReply = null;
+        world.UnblockAll();
+        Assert.Equal(Bytes(7, ObjectSize), await reading);
+    });
 
     /// <summary>
     /// While an object is missing on a PG's primary, the cluster reports that it exists, even though it may have been removed.
     /// </summary>
     [Fact]
-    public async Task An_in_flight_read_from_the_parent_survives_removal_of_the_parent_snapshot()
+    public void An_object_wrongly_reported_as_existing_does_not_mask_the_parent() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new(queriesObjects: true);
-        await using (Volume volume = await world.CreateAsync(ObjectSize))
-        {
-            await volume.WriteAsync(0, Bytes(7, ObjectSize)).AsTask().WaitAsync(Limit);
-        }
-
-        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
-        await world.Pool.Clones.CreateAsync("v", "s", "c").WaitAsync(Limit);
-        await using Volume clone = await world.Pool.OpenAsync("c", readOnly: true).WaitAsync(Limit);
-        TaskCompletionSource<OsdOp> held = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        world.SetOsdBehavior(op => op is { Object.Snapshot: not Objects.ObjectId.Head, Steps: [ReadOp] } && held.TrySetResult(op)
-            ? FakeOsdAction.Ignore
-            : FakeOsdAction.Reply);
-        Task<byte[]> reading = ReadAsync(clone);
-        int osd = world.Cluster.Map.MapPg((await held.Task.WaitAsync(Limit)).Pg).ActingPrimary.Value;
-
-        await world.Pool.Clones.FlattenAsync("c").WaitAsync(Limit);
-        await world.Pool.Snapshots.RemoveAsync("v", ["s"]).WaitAsync(Limit);
-        await world.Cluster.RestartOsdAsync(osd, Messaging.DataPlane.DataPlaneMode.Crc); // This makes the client resend the read.
-        Assert.Equal(Bytes(7, ObjectSize), await reading);
-    }
-
-    [Fact]
-    public async Task An_object_wrongly_reported_as_existing_does_not_mask_the_parent()
-    {
-        await using VolumeTestContext world = new();
-        await WriteAsync(world, 7);
-        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
-        await world.Pool.Clones.CreateAsync("v", "s", "c").WaitAsync(Limit);
-        world.Writers.Objects.UnionWith([VolumeNames.GetObjectName(0), VolumeNames.GetObjectName(1)]);
+        await world.CreateCloneAsync(objects: 2);
+        world.InterceptReplies(static (step, reply) => step is FindObjectsOp && reply.Results is [var found]
+            ? reply with { Results = [found with { Data = Bytes(0xff, found.Data.Length) }] }
+            : reply);
         byte[] expected = Bytes(7, 2 * ObjectSize);
-        await using (Volume clone = await world.Pool.OpenAsync("c").WaitAsync(Limit))
+        await using (Volume clone = await world.Pool.OpenAsync("c"))
         {
-            await clone.WriteAsync(5, Bytes(8, 1)).AsTask().WaitAsync(Limit);
-            expected[5] = 8;
-            Assert.Equal(expected, await ReadAsync(clone));
+            await WriteAsync(clone, 5, expected[5] = 8);
+            Assert.Equal(expected, await ReadAllAsync(clone));
         }
 
-        await world.Pool.Clones.FlattenAsync("c").WaitAsync(Limit);
-        await using Volume independent = await world.Pool.OpenAsync("c").WaitAsync(Limit);
-        Assert.Equal(expected, await ReadAsync(independent));
-    }
+        await world.Pool.Clones.FlattenAsync("c");
+        Assert.Equal(expected, await world.ReadAsync("c"));
+    });
 
     [Fact]
-    public async Task A_client_that_opened_a_volume_before_a_restore_cannot_write_to_it()
+    public void A_client_that_opened_a_volume_before_a_restore_cannot_write_to_it() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new(queriesObjects: true);
-        await WriteTwiceAsync(world);
-        await using Volume early = await world.Pool.OpenAsync("v").WaitAsync(Limit);
-        await using Volume late = await world.Pool.OpenAsync("v").WaitAsync(Limit);
+        await world.CreateWithSnapshotAsync();
+        await using Volume early = await world.Pool.OpenAsync("v");
+        await using Volume late = await world.Pool.OpenAsync("v");
+        VolumeProcess restorer = await world.AddHostAsync("restorer");
+        world.BlockOsds(restorer.Process);
+        Task restoring = restorer.Pool.Snapshots.RestoreAsync("v", "s", force: true);
+        await world.DelayAsync(0.2);
+        await FailsAsync(ErrorCode.VolumeInvalidated, WriteAsync(early, 0, 3));
 
-        world.SetOsdBehavior(static op => op.Steps is [RollbackOp] ? FakeOsdAction.RejectAsTooLarge : FakeOsdAction.Reply);
-        await Assert.ThrowsAsync<CairnException>(() => world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit));
-        await Assert.ThrowsAsync<VolumeLockException>(() => early.WriteAsync(0, Bytes(3, 1)).AsTask().WaitAsync(Limit));
+        world.UnblockAll();
+        await restoring;
+        await FailsAsync(ErrorCode.VolumeInvalidated, WriteAsync(late, 0, 3));
+        await late.Lost;
 
-        world.SetOsdBehavior(static _ => FakeOsdAction.Reply);
-        await world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeLockException>(() => late.WriteAsync(0, Bytes(3, 1)).AsTask().WaitAsync(Limit));
-        await late.Lost.WaitAsync(Limit);
-        await using Volume reopened = await world.Pool.OpenAsync("v").WaitAsync(Limit);
-        Assert.Equal(Bytes(1, 2 * ObjectSize), await ReadAsync(reopened));
-        await reopened.WriteAsync(0, Bytes(3, 1)).AsTask().WaitAsync(Limit);
-    }
+        await using Volume reopened = await world.Pool.OpenAsync("v");
+        Assert.Equal(Bytes(1, 2 * ObjectSize), await ReadAllAsync(reopened));
+        await WriteAsync(reopened, 0, 3);
+    });
 
     [Fact]
-    public async Task A_client_that_acquires_the_lock_during_a_restore_cannot_write()
+    public void A_client_that_acquires_the_lock_during_a_restore_cannot_write() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
-        await WriteTwiceAsync(world);
-        await using Volume slow = await world.Pool.OpenAsync("v").WaitAsync(Limit);
-        world.Writers.OnAcquire = () =>
+        await world.CreateWithSnapshotAsync();
+        VolumeProcess host = await world.AddHostAsync("slow");
+        await using Volume slow = await host.Pool.OpenAsync("v");
+        world.BlockMonitors(host.Process);
+        Task writing = WriteAsync(slow, 0, 3);
+        await world.Pool.Snapshots.RestoreAsync("v", "s", force: true);
+
+        world.UnblockAll();
+        await FailsAsync(ErrorCode.VolumeInvalidated, writing);
+        Assert.Equal(Bytes(1, 2 * ObjectSize), await world.ReadAsync());
+    });
+
+    [Fact]
+    public void A_restore_fails_if_another_client_starts_writing_before_it_begins() => Simulate(async world =>
+    {
+        await world.CreateWithSnapshotAsync();
+        world.BlockMonitors(world.Process);
+        Task restoring = world.Pool.Snapshots.RestoreAsync("v", "s");
+        await using Volume volume = await (await world.AddHostAsync("host2")).Pool.OpenAsync("v");
+        await WriteAsync(volume, 0, 2);
+
+        world.UnblockAll();
+        await FailsAsync(ErrorCode.VolumeInUse, restoring, "host2");
+        Assert.Equal(Bytes(2, 2 * ObjectSize), await ReadAllAsync(volume));
+        Assert.Single(await world.Pool.Snapshots.ListAsync("v"));
+    });
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Of_a_clone_and_the_concurrent_removal_of_its_snapshot_only_the_first_succeeds(bool isCloneFirst) => Simulate(async world =>
+    {
+        await world.CreateWithSnapshotAsync();
+        VolumeProcess remover = await world.AddHostAsync("remover");
+        world.BlockMonitors(isCloneFirst ? remover.Process : world.Process);
+        Task cloning = world.Pool.Clones.CreateAsync("v", "s", "c");
+        Task removing = remover.Pool.Snapshots.RemoveAsync("v", ["s"]);
+        await (isCloneFirst ? cloning : removing);
+
+        world.UnblockAll();
+        await (isCloneFirst ? FailsAsync(ErrorCode.VolumeHasClones, removing) : FailsAsync(ErrorCode.SnapshotNotFound, cloning));
+        Assert.Equal(isCloneFirst ? 2 : 1, await world.Pool.ListAsync().CountAsync());
+    });
+
+    [Fact]
+    public void A_snapshot_can_be_cloned_after_a_rejected_removal_and_a_removal_whose_reply_is_lost_succeeds() => Simulate(async world =>
+    {
+        await world.CreateWithSnapshotAsync();
+        await world.Pool.Snapshots.CreateAsync("v", "other");
+        await using Volume open = await world.Pool.Snapshots.OpenAsync("v", "s");
+        await FailsAsync(ErrorCode.VolumeInUse, world.Pool.Snapshots.RemoveAsync("v", ["other", "s"]));
+        await world.Pool.Clones.CreateAsync("v", "s", "c");
+
+        world.Cluster.Network.Block(Address.Monitor, world.Process.Address);
+        Task removing = world.Pool.Snapshots.RemoveAsync("v", ["other"]);
+        await world.DelayAsync(3);
+        world.UnblockAll();
+        await removing;
+        Assert.Equal("s", Assert.Single(await world.Pool.Snapshots.ListAsync("v")).Name);
+    });
+
+    [Theory]
+    [InlineData("restore")]
+    [InlineData("shrink")]
+    [InlineData("flatten")]
+    [InlineData("import")]
+    public void An_operation_stays_on_its_volume_when_another_one_takes_the_name(string operation) => Simulate(async world =>
+    {
+        await world.CreateCloneAsync();
+        await world.Pool.Clones.CreateAsync("v", "s", "bystander");
+        await world.Pool.Snapshots.CreateAsync("c", "s");
+        await world.Pool.Snapshots.CreateAsync("bystander", "s");
+        VolumeProcess host = await world.AddHostAsync("worker");
+        world.BlockOsds(host.Process);
+        Task running = operation switch
         {
-            world.Writers.OnAcquire = static () => Task.CompletedTask;
-            return world.Pool.Snapshots.RestoreAsync("v", "s");
+            "restore" => host.Pool.Snapshots.RestoreAsync("c", "s"),
+            "shrink" => host.Pool.ResizeAsync("c", ObjectSize, allowShrink: true),
+            "flatten" => host.Pool.Clones.FlattenAsync("c"),
+            _ => host.Pool.Transfer.ImportDiffAsync("c", Transfer.ImportTests.CreateDiff("s", "t", ObjectSize)),
         };
-        await Assert.ThrowsAsync<VolumeLockException>(() => slow.WriteAsync(0, Bytes(3, 1)).AsTask().WaitAsync(Limit));
-        Assert.Equal(Bytes(1, 2 * ObjectSize), await ReadAsync(slow));
-    }
+        await world.DelayAsync(1);
+        await world.Pool.RenameAsync("c", "renamed");
+        VolumeInfo bystander = await world.Pool.RenameAsync("bystander", "c");
+
+        world.UnblockAll();
+        await running;
+        Assert.Equal(VolumeOperation.None, (await world.Pool.GetAsync("renamed")).Operation);
+        Assert.Equal(bystander, await world.Pool.GetAsync("c"));
+        Assert.Single(await world.Pool.Snapshots.ListAsync("c"));
+        Assert.Equal(Bytes(7, 4 * ObjectSize), await world.ReadAsync("c"));
+    });
 
     [Fact]
-    public async Task A_restore_fails_if_another_client_starts_writing_before_it_begins()
+    public void A_writer_takes_over_from_a_flatten_and_keeps_its_data() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
-        await WriteTwiceAsync(world);
-        world.Cluster.InterceptCommand = (command, execute) =>
-        {
-            world.Writers.OtherOwner = command.SnapshotCreate is null ? world.Writers.OtherOwner : "client.other";
-            return Task.FromResult(execute());
-        };
-        VolumeException error = await Assert.ThrowsAsync<VolumeException>(
-            () => world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit));
-        Assert.Contains("client.other", error.Message, StringComparison.Ordinal);
-        await using Volume volume = await world.Pool.OpenAsync("v").WaitAsync(Limit);
-        Assert.Equal(Bytes(2, 2 * ObjectSize), await ReadAsync(volume));
-    }
+        await world.CreateCloneAsync();
+        VolumeProcess host = await world.AddHostAsync("flattener");
+        world.BlockOsds(host.Process);
+        Task flattening = host.Pool.Clones.FlattenAsync("c");
+        await world.DelayAsync(1);
+        await using Volume clone = await world.Pool.OpenAsync("c");
+        await clone.WriteZeroesAsync(0, ObjectSize);
 
-    [Fact]
-    public async Task Cloning_fails_if_the_snapshot_is_removed_concurrently()
-    {
-        await using VolumeTestContext world = new(queriesObjects: true);
-        await WriteAsync(world, 7);
-        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
-        world.Cluster.InterceptCommand = async (command, execute) =>
-        {
-            CommandResult result = execute();
-            await (command.SnapshotDetach is null ? Task.CompletedTask : world.Pool.Snapshots.RemoveAsync("v", ["s"]));
-            return result;
-        };
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Clones.CreateAsync("v", "s", "c").WaitAsync(Limit));
-        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.GetAsync("c").WaitAsync(Limit));
-    }
-
-    /// <summary>A removal may check for clones before one exists and commit its result after one was created.</summary>
-    [Fact]
-    public async Task Snapshot_removal_rechecks_for_clones_if_one_was_created_concurrently()
-    {
-        await using VolumeTestContext world = new(queriesObjects: true);
-        await WriteAsync(world, 7);
-        VolumeSnapshot snapshot = await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
-        TaskCompletionSource isAdopted = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        TaskCompletionSource hasChecked = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        world.Cluster.InterceptCommand = async (command, execute) =>
-        {
-            CommandResult result = execute();
-            isAdopted.TrySetResult();
-            await hasChecked.Task;
-            return result;
-        };
-        Task<VolumeInfo> cloning = world.Pool.Clones.CreateAsync("v", "s", "c");
-        await isAdopted.Task.WaitAsync(Limit);
-        int checks = 0;
-        await new SnapshotDirectory(new VolumeDirectory(world.Cluster.Pool)).UpdateAsync(
-            snapshot.Volume.Id,
-            (ulong)snapshot.Id,
-            async record =>
-            {
-                checks++;
-                hasChecked.TrySetResult();
-                await cloning;
-                record.Removing = true;
-            },
-            CancellationToken.None).WaitAsync(Limit);
-        Assert.Equal(2, checks);
-    }
-
-    [Fact]
-    public async Task A_snapshot_can_be_cloned_after_a_rejected_removal_and_an_interrupted_removal_can_be_retried()
-    {
-        await using VolumeTestContext world = new(queriesObjects: true);
-        await WriteAsync(world, 7);
-        await world.Pool.Snapshots.CreateAsync("v", "refused").WaitAsync(Limit);
-        await world.Pool.Snapshots.CreateAsync("v", "unknown").WaitAsync(Limit);
-        CairnException answer = new CommandRefusedException(new CommandResult { Status = CommandStatus.Refused, Message = "not now" });
-        world.Cluster.InterceptCommand = (command, execute) => command.SnapshotRemove is null ? Task.FromResult(execute()) : throw answer;
-        await Assert.ThrowsAsync<CommandRefusedException>(() => world.Pool.Snapshots.RemoveAsync("v", ["refused"]).WaitAsync(Limit));
-        await world.Pool.Clones.CreateAsync("v", "refused", "c").WaitAsync(Limit);
-
-        answer = new CairnException(CairnStatus.Unreachable, "no answer");
-        await Assert.ThrowsAsync<CairnException>(() => world.Pool.Snapshots.RemoveAsync("v", ["unknown"]).WaitAsync(Limit));
-        VolumeException error = await Assert.ThrowsAsync<VolumeException>(
-            () => world.Pool.Clones.CreateAsync("v", "unknown", "d").WaitAsync(Limit));
-        ErrorAssert.Is(ErrorCode.SnapshotRemoving, error, "cairn volume snapshot rm");
-
-        world.Cluster.InterceptCommand = static (_, execute) => Task.FromResult(execute());
-        await world.Pool.Snapshots.RemoveAsync("v", ["unknown"]).WaitAsync(Limit);
-        Assert.Equal("refused", Assert.Single(await world.Pool.Snapshots.ListAsync("v").WaitAsync(Limit)).Name);
-    }
-
-    private static async Task WriteAsync(VolumeTestContext world, byte value)
-    {
-        await using Volume volume = await world.CreateAsync(2 * ObjectSize);
-        await volume.WriteAsync(0, Bytes(value, 2 * ObjectSize)).AsTask().WaitAsync(Limit);
-    }
-
-    /// <summary>Fills the volume with ones, creates snapshot "s", and then fills it with twos.</summary>
-    private static async Task WriteTwiceAsync(VolumeTestContext world)
-    {
-        await using Volume volume = await world.CreateAsync(2 * ObjectSize);
-        await volume.WriteAsync(0, Bytes(1, 2 * ObjectSize)).AsTask().WaitAsync(Limit);
-        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
-        await volume.WriteAsync(0, Bytes(2, 2 * ObjectSize)).AsTask().WaitAsync(Limit);
-    }
+        world.UnblockAll();
+        await Assert.ThrowsAnyAsync<CairnException>(() => flattening);
+        await FailsAsync(ErrorCode.VolumeInUse, host.Pool.Clones.FlattenAsync("c"), "console");
+        await world.UntilAsync(() => clone.Info is { IsClone: false, Operation: VolumeOperation.None });
+        AssertBytes([.. new byte[ObjectSize], .. Bytes(7, 3 * ObjectSize)], await world.ReadAsync("c"));
+    });
 }

@@ -1,218 +1,179 @@
 using System.Globalization;
-using Cairn.Client;
-using Cairn.Client.Tests.Fakes;
-using Cairn.Objects.Operations;
 
 namespace Cairn.Volumes.Tests;
 
 public sealed class SnapshotTests
 {
-    private const int ObjectSize = 64 << 10;
     private const int Objects = 4;
-    private const int Block = 4096;
 
-    private static readonly TimeSpan Limit = VolumeTestContext.Limit;
 
     /// <summary>
     /// Under any sequence of operations on a volume and its descendant clones, each snapshot keeps its contents, and applying the diff
     /// between two snapshots turns one into the other.
     /// </summary>
     [Fact]
-    public async Task Every_snapshot_preserves_the_contents_of_its_volume()
+    public void Every_snapshot_preserves_the_contents_of_its_volume()
     {
         int seeds = int.Parse(Environment.GetEnvironmentVariable("CAIRN_VOLUME_SEEDS") ?? "12", CultureInfo.InvariantCulture);
         for (int seed = 0; seed < seeds; seed++)
         {
-            await using VolumeTestContext world = new(queriesObjects: true);
-            RandomScenario randomScenario = new(world, new Random(seed));
-            try
+            Simulate(async world =>
             {
-                await randomScenario.RunAsync(steps: 40).WaitAsync(Hang.Limit);
-            }
-            catch (Exception e)
-            {
-                throw new InvalidOperationException($"seed {seed}, after: {string.Join("; ", randomScenario.History)}", e);
-            }
+                RandomScenario randomScenario = new(world, new Random(seed));
+                try
+                {
+                    await randomScenario.RunAsync(steps: 40);
+                }
+                catch (Exception e)
+                {
+                    throw new InvalidOperationException($"seed {seed}, after: {string.Join("; ", randomScenario.History)}", e);
+                }
+            }, seed);
         }
     }
 
     [Fact]
-    public async Task Snapshots_can_be_found_by_name_by_ID_and_by_time()
+    public void Snapshots_can_be_found_by_name_by_ID_and_by_time() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new(queriesObjects: true);
         await using Volume volume = await world.CreateAsync(ObjectSize);
-        VolumeSnapshot first = await world.Pool.Snapshots.CreateAsync("v", "first").WaitAsync(Limit);
-        DateTimeOffset between = world.Time.GetUtcNow().AddMinutes(30);
-        world.Time.Advance(TimeSpan.FromHours(1));
-        VolumeSnapshot second = await world.Pool.Snapshots.CreateAsync("v").WaitAsync(Limit);
+        VolumeSnapshot first = await world.Pool.Snapshots.CreateAsync("v", "first");
+        DateTimeOffset between = world.Process.Time.GetUtcNow().AddSeconds(5);
+        await world.DelayAsync(10);
+        VolumeSnapshot second = await world.Pool.Snapshots.CreateAsync("v");
         Assert.Equal(("data/v@first", $"data/v@{second.Id}"), (first.ToString(), second.ToString()));
-        Assert.Equal([first, second], await world.Pool.Snapshots.ListAsync("v").WaitAsync(Limit));
-        Assert.Equal(first, await world.Pool.Snapshots.GetAsync("v", $"{first.Id}").WaitAsync(Limit));
-        Assert.Equal(first, await world.Pool.Snapshots.FindAsync("v", between).WaitAsync(Limit));
-        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Snapshots.FindAsync("v", between.AddHours(-1)).WaitAsync(Limit));
-        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.Snapshots.CreateAsync("v", "first").WaitAsync(Limit));
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.CreateAsync("v", "17").WaitAsync(Limit));
+        Assert.Equal([first, second], await world.Pool.Snapshots.ListAsync("v"));
+        Assert.Equal(first, await world.Pool.Snapshots.GetAsync("v", $"{first.Id}"));
+        Assert.Equal(first, await world.Pool.Snapshots.FindAsync("v", between));
+        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Snapshots.FindAsync("v", between.AddHours(-1)));
+        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.Snapshots.CreateAsync("v", "first"));
+        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.CreateAsync("v", "17"));
 
-        await world.Pool.Snapshots.RemoveAsync("v", ["first"]).WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Snapshots.OpenAsync("v", "first").WaitAsync(Limit));
-        await world.Pool.Snapshots.CreateAsync("v", "first").WaitAsync(Limit);
-    }
+        await world.Pool.Snapshots.RemoveAsync("v", ["first"]);
+        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Snapshots.OpenAsync("v", "first"));
+        await world.Pool.Snapshots.CreateAsync("v", "first");
+    });
 
     [Fact]
-    public async Task A_snapshot_cannot_be_removed_until_its_clone_is_flattened()
+    public void A_snapshot_cannot_be_removed_until_its_clone_is_flattened() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new(queriesObjects: true);
-        await using (Volume volume = await world.CreateAsync(ObjectSize * Objects))
-        {
-            await volume.WriteAsync(0, Bytes(7, ObjectSize * Objects)).AsTask().WaitAsync(Limit);
-        }
-
-        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
-        await world.Pool.Clones.CreateAsync("v", "s", "c").WaitAsync(Limit);
+        await world.CreateFilledAsync(7, Objects);
+        await world.Pool.Snapshots.CreateAsync("v", "s");
+        await world.Pool.Clones.CreateAsync("v", "s", "c");
         VolumeException error = await Assert.ThrowsAsync<VolumeException>(
-            () => world.Pool.Snapshots.RemoveAsync("v", ["s"]).WaitAsync(Limit));
+            () => world.Pool.Snapshots.RemoveAsync("v", ["s"]));
         Assert.Contains("data/c", error.Message, StringComparison.Ordinal);
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.RemoveAsync("v").WaitAsync(Limit));
-        Assert.Equal("data/v@s", await world.Pool.Clones.FindOriginAsync(await world.Pool.GetAsync("c").WaitAsync(Limit)).WaitAsync(Limit));
+        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.RemoveAsync("v"));
+        Assert.Equal("data/v@s", (await world.Pool.GetAsync("c")).Origin);
 
-        await world.Pool.Clones.FlattenAsync("c").WaitAsync(Limit);
-        Assert.False((await world.Pool.GetAsync("c").WaitAsync(Limit)).IsClone);
-        await world.Pool.Snapshots.RemoveAsync("v", ["s"]).WaitAsync(Limit);
-        await world.Pool.RemoveAsync("v").WaitAsync(Limit);
-        Assert.Equal(Bytes(7, ObjectSize * Objects), await ReadAsync(await world.Pool.OpenAsync("c").WaitAsync(Limit)));
-    }
+        await world.Pool.Clones.FlattenAsync("c");
+        Assert.False((await world.Pool.GetAsync("c")).IsClone);
+        await world.Pool.Snapshots.RemoveAsync("v", ["s"]);
+        await world.Pool.RemoveAsync("v");
+        Assert.Equal(Bytes(7, ObjectSize * Objects), await world.ReadAsync("c"));
+    });
 
     /// <summary>
     /// An old snapshot of a clone always needs the parent, regardless of what happens to the clone and its newer snapshots.
     /// </summary>
     [Fact]
-    public async Task The_parent_overlap_of_an_old_snapshot_survives_the_removal_of_newer_snapshots()
+    public void The_parent_overlap_of_an_old_snapshot_survives_the_removal_of_newer_snapshots() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new(queriesObjects: true);
-        await using (Volume volume = await world.CreateAsync(ObjectSize * Objects))
-        {
-            await volume.WriteAsync(0, Bytes(7, ObjectSize * Objects)).AsTask().WaitAsync(Limit);
-        }
+        await world.CreateFilledAsync(7, Objects);
+        await world.Pool.Snapshots.CreateAsync("v", "g");
+        await world.Pool.Clones.CreateAsync("v", "g", "c");
+        await world.Pool.Snapshots.CreateAsync("c", "a");
+        await world.Pool.Clones.FlattenAsync("c");
+        VolumeSnapshot before = (await world.Pool.Snapshots.RestoreAsync("c", "a"))!;
+        await world.Pool.Snapshots.CreateAsync("c", "b");
+        await world.Pool.Clones.FlattenAsync("c");
+        await world.Pool.Snapshots.RemoveAsync("c", [before.Label]);
+        await world.Pool.ResizeAsync("c", 2 * ObjectSize * Objects);
+        await world.Pool.Snapshots.RemoveAsync("c", ["b"]);
+        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.RemoveAsync("v", ["g"]));
+        Assert.Equal(Bytes(7, ObjectSize * Objects), await world.ReadAsync("c", "a"));
+    });
 
-        await world.Pool.Snapshots.CreateAsync("v", "g").WaitAsync(Limit);
-        await world.Pool.Clones.CreateAsync("v", "g", "c").WaitAsync(Limit);
-        await world.Pool.Snapshots.CreateAsync("c", "a").WaitAsync(Limit);
-        await world.Pool.Clones.FlattenAsync("c").WaitAsync(Limit);
-        VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync("c", "a").WaitAsync(Limit);
-        await world.Pool.Snapshots.CreateAsync("c", "b").WaitAsync(Limit);
-        await world.Pool.Clones.FlattenAsync("c").WaitAsync(Limit);
-        await world.Pool.Snapshots.RemoveAsync("c", [before.Label]).WaitAsync(Limit);
-        await world.Pool.ResizeAsync("c", 2 * ObjectSize * Objects).WaitAsync(Limit);
-        await world.Pool.Snapshots.RemoveAsync("c", ["b"]).WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.RemoveAsync("v", ["g"]).WaitAsync(Limit));
-        Assert.Equal(Bytes(7, ObjectSize * Objects), await ReadAsync(await world.Pool.Snapshots.OpenAsync("c", "a").WaitAsync(Limit)));
-    }
-
-    /// <summary>The monitors keep running the snapshot schedule and are unaware of the restore.</summary>
     [Fact]
-    public async Task Snapshots_created_during_a_restore_are_unusable_and_are_removed()
+    public void No_snapshot_is_created_during_a_restore() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new(queriesObjects: true);
         await InterruptRestoreAsync(world);
-        VolumeException error = await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.CreateAsync("v").WaitAsync(Limit));
-        ErrorAssert.Is(ErrorCode.VolumeRestoring, error);
+        await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.Snapshots.CreateAsync("v"));
+        await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.Transfer.ExportAsync("v", Stream.Null));
 
-        VolumeInfo info = await world.Pool.GetAsync("v").WaitAsync(Limit);
-        SnapshotInfo scheduled = await world.Cluster.Pool.WithNamespace($"volume:{info.Id}").CreateSnapshotAsync().WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.Snapshots.RestoreAsync("v", $"{scheduled.Id}").WaitAsync(Limit));
-        world.SetOsdBehavior(static _ => FakeOsdAction.Reply);
-        VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit);
-        Assert.Equal(["s", before.Name], (await world.Pool.Snapshots.ListAsync("v").WaitAsync(Limit)).Select(static s => s.Name));
-    }
+        VolumeSnapshot before = (await world.Pool.Snapshots.RestoreAsync("v", "s"))!;
+        Assert.Equal(["s", before.Name], (await world.Pool.Snapshots.ListAsync("v")).Select(static s => s.Name));
+    });
 
     [Fact]
-    public async Task A_clone_is_flattened_in_the_background_while_it_is_written()
+    public void A_clone_is_flattened_in_the_background_while_it_is_written() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new(queriesObjects: true);
-        await using (Volume volume = await world.CreateAsync(ObjectSize * Objects))
-        {
-            await volume.WriteAsync(0, Bytes(7, ObjectSize * Objects)).AsTask().WaitAsync(Limit);
-        }
-
-        await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
-        await world.Pool.Clones.CreateAsync("v", "s", "c").WaitAsync(Limit);
-        await using Volume clone = await world.Pool.OpenAsync("c").WaitAsync(Limit);
-        await clone.WriteAsync(5, Bytes(8, 1)).AsTask().WaitAsync(Limit);
-        await world.AdvanceUntilAsync(Task.Run(async () =>
-        {
-            while ((await world.Pool.GetAsync("c")).IsClone)
-            {
-                await Task.Yield();
-            }
-        }));
+        await world.CreateFilledAsync(7, Objects);
+        await world.Pool.Snapshots.CreateAsync("v", "s");
+        await world.Pool.Clones.CreateAsync("v", "s", "c");
+        await using Volume clone = await world.Pool.OpenAsync("c");
+        await clone.WriteAsync(5, Bytes(8, 1));
+        await world.UntilAsync(() => !clone.Info.IsClone);
+        await world.Pool.RemoveAsync("v", TimeSpan.Zero);
         byte[] expected = Bytes(7, ObjectSize * Objects);
         expected[5] = 8;
-        Assert.Equal(expected, await ReadAsync(clone));
-    }
+        Assert.Equal(expected, await ReadAllAsync(clone));
+    });
 
     [Fact]
-    public async Task Snapshot_usage_counts_only_exclusively_referenced_data()
+    public void Snapshot_usage_counts_only_exclusively_referenced_data() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new(queriesObjects: true);
         await using Volume volume = await world.CreateAsync(ObjectSize * Objects);
-        await volume.WriteAsync(0, Bytes(1, 10 * Block)).AsTask().WaitAsync(Limit);
-        await world.Pool.Snapshots.CreateAsync("v", "a").WaitAsync(Limit);
-        await volume.WriteAsync(0, Bytes(2, 3 * Block)).AsTask().WaitAsync(Limit);
-        await world.Pool.Snapshots.CreateAsync("v", "b").WaitAsync(Limit);
-        await volume.WriteAsync(2 * Block, Bytes(3, 4 * Block)).AsTask().WaitAsync(Limit);
+        await volume.WriteAsync(0, Bytes(1, 10 * Block));
+        await world.Pool.Snapshots.CreateAsync("v", "a");
+        await volume.WriteAsync(0, Bytes(2, 3 * Block));
+        await world.Pool.Snapshots.CreateAsync("v", "b");
+        await volume.WriteAsync(2 * Block, Bytes(3, 4 * Block));
 
         // Only "a" references three blocks. Only "b" references one, which was written after "a" and has since been overwritten. Three
         // other blocks are shared by both.
         Assert.Equal(
             [("a", 3L * Block), ("b", 1L * Block)],
-            (await world.Pool.Snapshots.GetUsageAsync("v").WaitAsync(Limit)).Select(static u => (u.Snapshot.Name, u.ExclusiveBytes)));
-    }
+            (await world.Pool.Snapshots.GetUsageAsync("v")).Select(static u => (u.Snapshot.Name, u.ExclusiveBytes)));
+    });
 
     [Fact]
-    public async Task A_partially_restored_volume_cannot_be_opened_and_the_restore_can_be_restarted()
+    public void A_partially_restored_volume_cannot_be_opened_and_the_restore_can_be_restarted() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new(queriesObjects: true);
         await InterruptRestoreAsync(world);
-        VolumeException error = await Assert.ThrowsAsync<VolumeException>(() => world.Pool.OpenAsync("v").WaitAsync(Limit));
-        ErrorAssert.Is(ErrorCode.VolumeRestoring, error, "cairn volume restore");
-        world.SetOsdBehavior(static _ => FakeOsdAction.Reply);
-        VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit);
-        world.Time.Advance(TimeSpan.FromSeconds(1));
-        Assert.Equal(1, (await ReadAsync(await world.Pool.OpenAsync("v").WaitAsync(Limit)))[0]);
-        await world.Pool.Snapshots.RestoreAsync("v", before.Label).WaitAsync(Limit);
-        Assert.Equal(2, (await ReadAsync(await world.Pool.OpenAsync("v").WaitAsync(Limit)))[0]);
-    }
+        await world.DelayAsync(10);
+        await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.OpenAsync("v"), "cairn volume restore");
 
-    /// <summary>Leaves volume "v" partially restored. Its first block contains 2, and contained 1 at snapshot "s".</summary>
-    private static async Task InterruptRestoreAsync(VolumeTestContext world)
+        VolumeSnapshot before = (await world.Pool.Snapshots.RestoreAsync("v", "s"))!;
+        Assert.Equal([1], (await world.ReadAsync()).Distinct());
+        await world.Pool.Snapshots.RestoreAsync("v", before.Label);
+        Assert.Equal([2], (await world.ReadAsync()).Distinct());
+    });
+
+    [Fact]
+    public void A_volume_that_grows_between_its_snapshots_can_still_be_grown_and_restored() => Simulate(async world =>
     {
-        await using (Volume volume = await world.CreateAsync(ObjectSize))
+        await world.CreateFilledAsync(1, objects: 1);
+        for (int i = 1; i <= 40; i++)
         {
-            await volume.WriteAsync(0, Bytes(1, Block)).AsTask().WaitAsync(Limit);
-            await world.Pool.Snapshots.CreateAsync("v", "s").WaitAsync(Limit);
-            await volume.WriteAsync(0, Bytes(2, Block)).AsTask().WaitAsync(Limit);
+            await world.Pool.Snapshots.CreateAsync("v", $"s{i}");
+            await world.Pool.ResizeAsync("v", ObjectSize + (i * Block));
         }
 
-        world.SetOsdBehavior(static op => op.Steps is [RollbackOp] ? FakeOsdAction.RejectAsTooLarge : FakeOsdAction.Reply);
-        await Assert.ThrowsAsync<CairnException>(() => world.Pool.Snapshots.RestoreAsync("v", "s").WaitAsync(Limit));
-    }
+        await world.Pool.Snapshots.RestoreAsync("v", "s3");
+        AssertBytes([.. Bytes(1, ObjectSize), .. new byte[2 * Block]], await world.ReadAsync());
+    });
 
-    internal static byte[] Bytes(byte value, int count)
+    /// <summary>Leaves volume "v" partially restored. It contained twos, and ones at snapshot "s".</summary>
+    private static async Task InterruptRestoreAsync(SimulatedVolumes world)
     {
-        byte[] bytes = new byte[count];
-        Array.Fill(bytes, value);
-        return bytes;
-    }
-
-    internal static async Task<byte[]> ReadAsync(Volume volume)
-    {
-        byte[] all = new byte[volume.Size];
-        Assert.Equal(all.Length, await volume.ReadAsync(0, all).AsTask().WaitAsync(Limit));
-        return all;
+        await world.CreateWithSnapshotAsync(objects: 2 * Volume.ObjectConcurrency);
+        VolumeProcess host = await world.AddHostAsync("killed");
+        _ = host.Pool.Snapshots.RestoreAsync("v", "s", progress: world.KillOnProgress(host.Process));
+        await world.UntilAsync(() => !host.Process.IsRunning);
     }
 
     /// <summary>Runs random operations on a volume and its descendants, and keeps a model of each.</summary>
-    private sealed class RandomScenario(VolumeTestContext world, Random random)
+    private sealed class RandomScenario(SimulatedVolumes world, Random random)
     {
         private readonly Dictionary<string, byte[]> _now = [];
         private readonly Dictionary<string, List<(string Label, long Id, byte[] Then)>> _snapshots = [];
@@ -271,9 +232,8 @@ public sealed class SnapshotTests
                     break;
                 case 9 when PickSnapshot() is { } target:
                     Log($"restore {_name}@{target.Label}");
-                    world.Time.Advance(TimeSpan.FromSeconds(1));
                     await _volume!.DisposeAsync();
-                    VolumeSnapshot before = await world.Pool.Snapshots.RestoreAsync(_name, target.Label);
+                    VolumeSnapshot before = (await world.Pool.Snapshots.RestoreAsync(_name, target.Label))!;
                     _snapshots[_name].Add((before.Label, before.Id, [.. now]));
                     _now[_name] = [.. target.Then];
                     await SwitchAsync(_name);
@@ -321,9 +281,9 @@ public sealed class SnapshotTests
                 Log($"remove {_name}@{snapshot}");
                 return true;
             }
-            catch (VolumeException)
+            catch (VolumeException e) when (e.Reason == ErrorCode.VolumeHasClones)
             {
-                return false; // A clone depends on it.
+                return false;
             }
         }
 
@@ -339,11 +299,11 @@ public sealed class SnapshotTests
         {
             (string Label, long Id, byte[] Then)[] all = [.. _snapshots[name].OrderBy(static s => s.Id)];
             await using Volume now = await world.Pool.OpenAsync(name, readOnly: true);
-            AssertSameBytes(_now[name], await ReadAsync(now), name);
+            AssertSameBytes(_now[name], await ReadAllAsync(now), name);
             for (int i = 0; i < all.Length; i++)
             {
                 await using Volume then = await world.Pool.Snapshots.OpenAsync(name, all[i].Label);
-                AssertSameBytes(all[i].Then, await ReadAsync(then), $"{name}@{all[i].Label}");
+                AssertSameBytes(all[i].Then, await ReadAllAsync(then), $"{name}@{all[i].Label}");
                 await CheckChangesAsync(now, all[i], _now[name]);
                 if (i > 0)
                 {

@@ -1,39 +1,35 @@
+using Cairn.Simulation.Cluster;
+
 namespace Cairn.Volumes.Tests;
 
 public sealed class VolumePoolTests
 {
-    private const int ObjectSize = 64 << 10;
-
-    private static readonly TimeSpan Limit = VolumeTestContext.Limit;
-
     [Fact]
-    public async Task Volumes_can_be_created_listed_and_renamed()
+    public void Volumes_can_be_created_listed_and_renamed() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         Assert.Empty(await world.Pool.ListAsync().ToListAsync());
-        VolumeInfo created = await world.Pool.CreateAsync("db", 1000).WaitAsync(Limit);
+        VolumeInfo created = await world.Pool.CreateAsync("db", 1000);
         Assert.Equal((4096, 4 << 20, "data/db"), (created.Size, created.ObjectSize, created.ToString()));
-        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.CreateAsync("db", 5000).WaitAsync(Limit));
+        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.CreateAsync("db", 5000));
 
-        await world.Pool.CreateAsync("web", 5000).WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.RenameAsync("db", "web").WaitAsync(Limit));
-        await world.Pool.RenameAsync("db", "db.old").WaitAsync(Limit);
+        await world.Pool.CreateAsync("web", 5000);
+        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.RenameAsync("db", "web"));
+        await world.Pool.RenameAsync("db", "db.old");
         Assert.Equal(
             ["db.old", "web"],
             (await world.Pool.ListAsync().ToListAsync()).Select(static v => v.Name).Order(StringComparer.Ordinal));
-        Assert.Equal(created.Id, (await world.Pool.GetAsync("db.old").WaitAsync(Limit)).Id);
-        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.OpenAsync("db").WaitAsync(Limit));
-    }
+        Assert.Equal(created.Id, (await world.Pool.GetAsync("db.old")).Id);
+        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.OpenAsync("db"));
+    });
 
     [Fact]
-    public async Task Only_one_of_many_concurrent_attempts_to_create_a_volume_succeeds()
+    public void Only_one_of_many_concurrent_attempts_to_create_a_volume_succeeds() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         Exception?[] errors = await Task.WhenAll(
-            Enumerable.Range(0, 20).Select(_ => Record.ExceptionAsync(() => world.Pool.CreateAsync("db", 4096)).AsTask())).WaitAsync(Limit);
+            Enumerable.Range(0, 20).Select(_ => Record.ExceptionAsync(() => world.Pool.CreateAsync("db", 4096)).ToTask()));
         Assert.Equal(19, errors.Count(static e => e is VolumeExistsException));
         Assert.Single(await world.Pool.ListAsync().ToListAsync());
-    }
+    });
 
     [Theory]
     [InlineData("")]
@@ -41,87 +37,108 @@ public sealed class VolumePoolTests
     [InlineData("a@b")]
     [InlineData("-a")]
     [InlineData("ä")]
-    public async Task Names_with_special_characters_are_rejected(string name)
+    public void Names_with_special_characters_are_rejected(string name) => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await Assert.ThrowsAsync<VolumeException>(() => world.Pool.CreateAsync(name, 4096));
-    }
+    });
 
     [Fact]
-    public async Task Data_removed_by_shrinking_does_not_reappear_when_the_volume_grows()
+    public void Data_removed_by_shrinking_does_not_reappear_when_the_volume_grows() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
-        await using (Volume volume = await world.CreateAsync(4 * ObjectSize))
-        {
-            byte[] ones = new byte[4 * ObjectSize];
-            Array.Fill(ones, (byte)1);
-            await volume.WriteAsync(0, ones).AsTask().WaitAsync(Limit);
-            Enumerable.Range(0, 4).ToList().ForEach(i => world.Writers.Objects.Add($"{i:x16}"));
-        }
+        await world.CreateFilledAsync(1, objects: 4);
+        await FailsAsync(ErrorCode.ConfirmationRequired, world.Pool.ResizeAsync("v", ObjectSize), "--allow-shrink");
 
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.ResizeAsync("v", ObjectSize).WaitAsync(Limit));
-        world.Writers.OtherOwner = "client.host1";
-        await Assert.ThrowsAsync<VolumeException>(() => world.Pool.ResizeAsync("v", ObjectSize, allowShrink: true).WaitAsync(Limit));
-        world.Writers.OtherOwner = null;
-
-        int left = ObjectSize + 4096;
-        await world.Pool.ResizeAsync("v", left, allowShrink: true).WaitAsync(Limit);
-        await world.Pool.ResizeAsync("v", 4 * ObjectSize).WaitAsync(Limit);
-        await using Volume again = await world.Pool.OpenAsync("v", readOnly: true).WaitAsync(Limit);
-        byte[] read = new byte[4 * ObjectSize];
-        Assert.Equal(read.Length, await again.ReadAsync(0, read).AsTask().WaitAsync(Limit));
-        Assert.Equal(left, read.AsSpan().LastIndexOf((byte)1) + 1);
-        Assert.Equal(3, world.Cluster.Objects.Count);
-    }
+        const int Left = ObjectSize + Block;
+        await world.Pool.ResizeAsync("v", Left, allowShrink: true);
+        VolumeInfo grown = await world.Pool.ResizeAsync("v", 4 * ObjectSize);
+        AssertBytes([.. Bytes(1, Left), .. new byte[(4 * ObjectSize) - Left]], await world.ReadAsync());
+        Assert.Equal(2, await world.CountObjectsAsync(grown));
+    });
 
     [Fact]
-    public async Task A_removed_volume_can_be_restored_unchanged_or_under_a_new_name()
+    public void A_removed_volume_can_be_restored_unchanged_or_under_a_new_name() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
-        VolumeInfo created = await world.Pool.CreateAsync("db", 1 << 20).WaitAsync(Limit);
-        await world.Pool.RemoveAsync("db").WaitAsync(Limit);
+        VolumeInfo created = await world.Pool.CreateAsync("db", 1 << 20);
+        await world.Pool.RemoveAsync("db");
         Assert.Empty(await world.Pool.ListAsync().ToListAsync());
-        Assert.Equal(created, Assert.Single(world.Pool.Trash.Volumes).Volume);
+        Assert.Equal(created, Assert.Single(await world.Pool.Trash.ListAsync()).Volume);
 
-        await world.Pool.CreateAsync("db", 4096).WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.Trash.RestoreAsync("db").WaitAsync(Limit));
-        Assert.Single(world.Pool.Trash.Volumes);
-        await world.Pool.Trash.RestoreAsync("db", "db.old").WaitAsync(Limit);
-        Assert.Equal(created with { Name = "db.old" }, await world.Pool.GetAsync("db.old").WaitAsync(Limit));
-        Assert.Empty(world.Pool.Trash.Volumes);
-        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Trash.RestoreAsync("db").WaitAsync(Limit));
-    }
+        await world.Pool.CreateAsync("db", 4096);
+        await Assert.ThrowsAsync<VolumeExistsException>(() => world.Pool.Trash.RestoreAsync("db"));
+        Assert.Single(await world.Pool.Trash.ListAsync());
+        await world.Pool.Trash.RestoreAsync("db", "db.old");
+        Assert.Equal(created with { Name = "db.old" }, await world.Pool.GetAsync("db.old"));
+        Assert.Empty(await world.Pool.Trash.ListAsync());
+        await Assert.ThrowsAsync<VolumeNotFoundException>(() => world.Pool.Trash.RestoreAsync("db"));
+    });
 
     [Fact]
-    public async Task A_volume_that_changes_during_removal_is_removed_and_is_restored_with_its_latest_record()
+    public void A_volume_that_changes_during_removal_is_removed_and_is_restored_with_its_latest_record() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
-        await world.Pool.CreateAsync("db", ObjectSize).WaitAsync(Limit);
-        world.Volumes.BeforeTrash = async () =>
-        {
-            world.Volumes.BeforeTrash = static () => Task.CompletedTask;
-            await world.Pool.ResizeAsync("db", 2 * ObjectSize);
-        };
-        await world.Pool.RemoveAsync("db").WaitAsync(Limit);
+        VolumeInfo created = await world.Pool.CreateAsync("db", ObjectSize);
+        VolumeProcess slow = await world.AddHostAsync("slow");
+        world.BlockMonitors(slow.Process);
+        Task removing = slow.Pool.RemoveAsync(created);
+        await world.Pool.ResizeAsync("db", 2 * ObjectSize);
+        world.UnblockAll();
+        await removing;
         Assert.Empty(await world.Pool.ListAsync().ToListAsync());
-        Assert.Equal(2 * ObjectSize, (await world.Pool.Trash.RestoreAsync("db").WaitAsync(Limit)).Size);
-    }
+        Assert.Equal(2 * ObjectSize, (await world.Pool.Trash.RestoreAsync("db")).Size);
+    });
 
     [Fact]
-    public async Task An_open_volume_picks_up_its_new_size()
+    public void An_open_volume_picks_up_its_new_size() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(ObjectSize);
-        await world.Pool.ResizeAsync("v", 2 * ObjectSize).WaitAsync(Limit);
-        Task grown = Task.Run(async () =>
-        {
-            while (volume.Size != 2 * ObjectSize)
-            {
-                await Task.Yield();
-            }
-        });
-        world.Time.Advance(TimeSpan.FromSeconds(1));
-        await grown.WaitAsync(Limit);
-        await volume.WriteAsync(ObjectSize, new byte[] { 1 }).AsTask().WaitAsync(Limit);
-    }
+        await (await world.AddHostAsync("other")).Pool.ResizeAsync("v", 2 * ObjectSize);
+        await world.UntilAsync(() => volume.Size == 2 * ObjectSize);
+        await volume.WriteAsync(ObjectSize, new byte[] { 1 });
+    });
+
+    [Fact]
+    public void A_shrink_that_was_killed_is_completed_before_the_volume_grows() => Simulate(async world =>
+    {
+        await world.CreateFilledAsync(1, objects: 4);
+        VolumeProcess killed = await world.AddHostAsync("killed");
+        world.BlockOsds(killed.Process);
+        _ = killed.Pool.ResizeAsync("v", ObjectSize, allowShrink: true);
+        await world.DelayAsync(1);
+        killed.Process.Kill();
+        Assert.Equal(VolumeOperation.Shrink, (await world.Pool.GetAsync("v")).Operation);
+
+        await world.Pool.ResizeAsync("v", 4 * ObjectSize);
+        AssertBytes([.. Bytes(1, ObjectSize), .. new byte[3 * ObjectSize]], await world.ReadAsync());
+    });
+
+    [Fact]
+    public void A_volume_that_is_removed_without_retention_is_purged_with_its_snapshots() => Simulate(async world =>
+    {
+        await world.CreateWithSnapshotAsync();
+        VolumeInfo removed = await world.Pool.GetAsync("v");
+        await world.Pool.RemoveAsync("v", TimeSpan.Zero);
+        await world.DelayAsync(30);
+        Assert.Empty(await world.Pool.Trash.ListAsync());
+        Assert.Equal(0, await world.CountObjectsAsync(removed));
+        Assert.Equal((0, 0), (world.Cluster.Monitor.Map.Namespaces.Count, world.Cluster.Monitor.Map.Snapshots.Count));
+    });
+
+    [Fact]
+    public void In_a_full_pool_volumes_can_still_be_snapshotted_shrunk_and_restored_from_the_trash() => Simulate(async world =>
+    {
+        await world.CreateFilledAsync(1, objects: 4);
+        await world.RunAsync(SimCommands.SetFlag("full"));
+        await world.Pool.ResizeAsync("v", ObjectSize, allowShrink: true);
+        await world.Pool.Snapshots.CreateAsync("v", "s");
+        await world.Pool.RemoveAsync("v");
+        await world.Pool.Trash.RestoreAsync("v");
+        Assert.Equal("s", Assert.Single(await world.Pool.Snapshots.ListAsync("v")).Name);
+    });
+
+    /// <summary>Monitors that are rebuilt trust it.</summary>
+    [Fact]
+    public void No_client_can_write_the_volume_directory_once_the_pool_has_a_volume() => Simulate(async world =>
+    {
+        await world.Pool.CreateAsync("v", Block);
+        await FailsAsync(ErrorCode.PermissionDenied, world.Pool.Context.SetOmapAsync("volumes", [new("name/v", new byte[1])]), "monitors");
+    });
 }

@@ -1,15 +1,11 @@
-using Cairn.Client;
-using Cairn.Client.Tests.Fakes;
+using Cairn.Maps.Commands;
 using Cairn.Objects.Operations;
+using Cairn.Simulation.Cluster;
 
 namespace Cairn.Volumes.Tests;
 
 public sealed class VolumeTests
 {
-    private const int ObjectSize = 64 << 10;
-
-    private static readonly TimeSpan Limit = VolumeTestContext.Limit;
-
     /// <summary>
     /// Runs many concurrent operations on a few objects. Each byte must have the value from the last call, as if the calls had run
     /// sequentially.
@@ -18,10 +14,9 @@ public sealed class VolumeTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public async Task A_volume_behaves_like_an_array_under_overlapping_operations(int seed)
+    public void A_volume_behaves_like_an_array_under_overlapping_operations(int seed) => Simulate(async world =>
     {
         const int Size = 10 * ObjectSize;
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(Size);
         Random random = new(seed);
         byte[] model = new byte[Size];
@@ -32,259 +27,265 @@ public sealed class VolumeTests
             {
                 int offset = random.Next(Size);
                 int length = random.Next(1, Math.Min(Size - offset, random.Next(4) == 0 ? 4 * ObjectSize : 9000) + 1);
-                inFlight.Add(ApplyRandomChange(volume, model, random, offset, length).AsTask());
+                inFlight.Add(ApplyRandomChange(volume, model, random, offset, length).ToTask());
             }
 
-            await Task.WhenAll(inFlight).WaitAsync(Limit);
+            await Task.WhenAll(inFlight);
             byte[] read = new byte[Size + 1];
-            Assert.Equal(Size, await volume.ReadAsync(0, read).AsTask().WaitAsync(Limit));
+            Assert.Equal(Size, await volume.ReadAsync(0, read));
             Assert.True(
                 read.AsSpan(0, Size).SequenceEqual(model),
                 $"round {round}: first difference at byte {read.AsSpan(0, Size).CommonPrefixLength(model)}");
             int from = random.Next(Size);
             int count = random.Next(1, Size - from + 1);
-            Assert.Equal(count, await volume.ReadAsync(from, read.AsMemory(0, count)).AsTask().WaitAsync(Limit));
+            Assert.Equal(count, await volume.ReadAsync(from, read.AsMemory(0, count)));
             Assert.True(read.AsSpan(0, count).SequenceEqual(model.AsSpan(from, count)));
         }
-    }
+    });
 
     [Fact]
-    public async Task Ranges_that_were_never_written_need_no_OSD_operations()
+    public void Ranges_that_were_never_written_need_no_OSD_operations() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1L << 40, objectSize: 4 << 20);
-        await volume.WriteAsync(0, new byte[] { 1 }).AsTask().WaitAsync(Limit);
+        await volume.WriteAsync(0, new byte[] { 1 });
 
-        int before = world.Requests;
-        await volume.DiscardAsync(4 << 20, volume.Size - (4 << 20)).AsTask().WaitAsync(Limit);
-        await volume.WriteZeroesAsync(4 << 20, 1L << 32).AsTask().WaitAsync(Limit);
+        int before = world.Cluster.Requests.Count;
+        await volume.DiscardAsync(4 << 20, volume.Size - (4 << 20));
         byte[] read = [1];
-        Assert.Equal(1, await volume.ReadAsync(1L << 39, read).AsTask().WaitAsync(Limit));
+        Assert.Equal(1, await volume.ReadAsync(1L << 39, read));
         Assert.Equal(0, read[0]);
-        Assert.Equal(before, world.Requests);
-    }
+        Assert.Empty(world.Cluster.Requests.Skip(before).Select(static r => r.Op.Steps[0]));
+
+        // Unlike a discard, this is a promise, so one operation confirms that the process still owns the lock.
+        await volume.WriteZeroesAsync(4 << 20, 1L << 32);
+        Assert.Equal(before + 1, world.Cluster.Requests.Count);
+    });
 
     /// <summary>The new lock owner may not know yet that the volume has grown and was written beyond its old end.</summary>
     [Fact]
-    public async Task Data_written_by_another_client_after_a_resize_is_visible_after_a_takeover()
+    public void Data_written_by_another_client_after_a_resize_is_visible_after_a_takeover() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(ObjectSize);
-        await world.Pool.ResizeAsync("v", 2 * ObjectSize).WaitAsync(Limit);
-        await using (Volume other = await world.Pool.OpenAsync("v").WaitAsync(Limit))
+        VolumeProcess host = await world.AddHostAsync("other");
+        await host.Pool.ResizeAsync("v", 2 * ObjectSize);
+        await using (Volume other = await host.Pool.OpenAsync("v"))
         {
-            await other.WriteAsync(ObjectSize, new byte[] { 7 }).AsTask().WaitAsync(Limit);
+            await WriteAsync(other, ObjectSize, 7);
         }
 
-        world.Writers.Objects.Add($"{1:x16}");
-        await volume.WriteAsync(0, new byte[] { 1 }).AsTask().WaitAsync(Limit);
-        await world.Pool.RefreshOpenVolumesAsync().WaitAsync(Limit);
-        byte[] read = new byte[1];
-        Assert.Equal(1, await volume.ReadAsync(ObjectSize, read).AsTask().WaitAsync(Limit));
-        Assert.Equal(7, read[0]);
-    }
+        Assert.Equal(ObjectSize, volume.Size);
+        await WriteAsync(volume, 0, 1);
+        Assert.Equal(7, (await ReadAllAsync(volume))[ObjectSize]);
+    });
 
     [Fact]
-    public async Task Discard_removes_objects()
+    public void Discard_removes_objects() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(8 * ObjectSize);
-        await volume.WriteAsync(0, new byte[8 * ObjectSize]).AsTask().WaitAsync(Limit);
-        Assert.Equal(9, world.Cluster.Objects.Count); // Including the directory object.
-        await volume.DiscardAsync(ObjectSize / 2, 7 * ObjectSize).AsTask().WaitAsync(Limit);
-        Assert.Equal(3, world.Cluster.Objects.Count);
+        await volume.WriteAsync(0, Bytes(1, 8 * ObjectSize));
+        Assert.Equal(8, await world.CountObjectsAsync(volume.Info));
+        await volume.DiscardAsync(ObjectSize / 2, 7 * ObjectSize);
+        Assert.Equal(2, await world.CountObjectsAsync(volume.Info));
         Assert.Equal(
-            [new VolumeExtent(0, ObjectSize, true), new(ObjectSize, 6 * ObjectSize, false), new(7 * ObjectSize, ObjectSize, true)],
+            [new VolumeExtent(0, ObjectSize / 2, true), new(ObjectSize / 2, 7 * ObjectSize, false),
+                new(15 * ObjectSize / 2, ObjectSize / 2, true)],
             await volume.MapAsync(0, volume.Size).ToListAsync());
-    }
+    });
 
     /// <summary>Clearing to the end of the volume removes the entire last object, which may extend further by then.</summary>
     [Fact]
-    public async Task A_write_beyond_the_old_end_survives_a_pending_clear_up_to_that_end()
+    public void A_write_beyond_the_old_end_survives_a_pending_clear_up_to_that_end() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(ObjectSize / 2);
-        await volume.WriteAsync(0, new byte[] { 1 }).AsTask().WaitAsync(Limit);
-        world.SetOsdBehavior(static op => op.Steps[0] is RemoveOp ? FakeOsdAction.RejectAsFull : FakeOsdAction.Reply);
-        Task snapshotTrimmer = volume.WriteZeroesAsync(0, volume.Size).AsTask();
-        while (volume.WaitReason is null)
-        {
-            await Task.Yield();
-        }
+        await WriteAsync(volume, 0, 1);
+        world.InterceptReplies(static (step, reply) => step is RemoveOp ? new OsdOpReply(reply.Id, OpStatus.NoSpace, default, []) : reply);
+        Task clearing = volume.WriteZeroesAsync(0, volume.Size).ToTask();
+        await world.UntilAsync(() => volume.WaitReason is not null);
 
-        await world.Pool.ResizeAsync("v", ObjectSize).WaitAsync(Limit);
-        await world.Pool.RefreshOpenVolumesAsync().WaitAsync(Limit);
-        Task writing = volume.WriteAsync(ObjectSize / 2, new byte[] { 2 }).AsTask();
-        world.SetOsdBehavior(static _ => FakeOsdAction.Reply);
-        await world.AdvanceUntilAsync(Task.WhenAll(snapshotTrimmer, writing));
-        byte[] read = new byte[ObjectSize];
-        await volume.ReadAsync(0, read).AsTask().WaitAsync(Limit);
+        await world.Pool.ResizeAsync("v", ObjectSize);
+        await volume.RefreshAsync();
+        Task writing = WriteAsync(volume, ObjectSize / 2, 2);
+        await world.DelayAsync(2);
+        world.Process.InterceptReply = null;
+        await Task.WhenAll(clearing, writing);
+
+        byte[] read = await ReadAllAsync(volume);
         Assert.Equal((0, 2), (read[0], read[ObjectSize / 2]));
-    }
+    });
 
     /// <summary>
     /// When files are deleted on a disk that has filled its pool, the discards must reach the objects whose removal frees space.
     /// </summary>
     [Fact]
-    public async Task In_a_full_pool_discard_removes_entire_objects_without_waiting()
+    public void In_a_full_pool_discard_removes_entire_objects_without_waiting() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(3 * ObjectSize);
-        await volume.WriteAsync(0, new byte[3 * ObjectSize]).AsTask().WaitAsync(Limit);
-        world.SetOsdBehavior(static op => op.IsWrite && op.Steps[0] is not RemoveOp ? FakeOsdAction.RejectAsFull : FakeOsdAction.Reply);
-        await volume.DiscardAsync(ObjectSize / 2, 2 * ObjectSize).AsTask().WaitAsync(Limit);
-        Assert.Equal(3, world.Cluster.Objects.Count); // Including the directory object.
-    }
+        await volume.WriteAsync(0, new byte[3 * ObjectSize]);
+        await world.RunAsync(SimCommands.SetFlag("full"));
+        await volume.DiscardAsync(ObjectSize / 2, 2 * ObjectSize);
+        Assert.Equal(2, await world.CountObjectsAsync(volume.Info));
+    });
 
     /// <summary>The first write fails for lack of space and is retried after the second was issued. The second must win.</summary>
     [Fact]
-    public async Task In_a_full_pool_writes_wait_and_resume_in_order()
+    public void In_a_full_pool_writes_wait_and_resume_in_order() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(ObjectSize);
-        world.SetOsdBehavior(static op => op.IsWrite ? FakeOsdAction.RejectAsFull : FakeOsdAction.Reply);
-        Task first = volume.WriteAsync(0, new byte[] { 1, 1 }).AsTask();
-        while (volume.WaitReason is null)
-        {
-            await Task.Yield();
-        }
+        await world.RunAsync(SimCommands.SetFlag("full"));
+        Task first = WriteAsync(volume, 0, 1, 1);
+        await world.DelayAsync(5);
+        Assert.Contains("full", volume.WaitReason, StringComparison.Ordinal);
+        Assert.Equal(volume.WaitReason, (await world.Pool.GetAsync("v")).WaitReason);
 
-        Assert.Contains("no space", volume.WaitReason, StringComparison.Ordinal);
-        world.SetOsdBehavior(static _ => FakeOsdAction.Reply);
-        Task second = volume.WriteAsync(1, new byte[] { 2, 2 }).AsTask();
-        await world.AdvanceUntilAsync(Task.WhenAll(first, second));
-
-        byte[] read = new byte[3];
-        await volume.ReadAsync(0, read).AsTask().WaitAsync(Limit);
-        Assert.Equal([1, 2, 2], read);
+        Task second = WriteAsync(volume, 1, 2, 2);
+        await world.RunAsync(SimCommands.UnsetFlags("full"));
+        await Task.WhenAll(first, second);
+        AssertBytes([1, 2, 2], (await ReadAllAsync(volume))[..3]);
         Assert.Null(volume.WaitReason);
-    }
+    });
 
     /// <summary>Without a quorum, the lock cannot be granted.</summary>
     [Fact]
-    public async Task The_first_write_waits_for_unavailable_monitors()
+    public void The_first_write_waits_for_unavailable_monitors() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(ObjectSize);
-        world.Writers.Outage = new CairnException(CairnStatus.Unreachable, "no monitor is reachable");
-        Task writing = volume.WriteAsync(0, new byte[] { 7 }).AsTask();
-        await Task.Run(async () =>
-        {
-            while (volume.WaitReason is null)
-            {
-                await Task.Yield();
-            }
-        }).WaitAsync(Limit);
-        Assert.Equal("no monitor is reachable", volume.WaitReason);
-        world.Writers.Outage = null;
-        await world.AdvanceUntilAsync(writing);
-        byte[] read = new byte[1];
-        await volume.ReadAsync(0, read).AsTask().WaitAsync(Limit);
-        Assert.Equal(7, read[0]);
-    }
+        world.Cluster.Monitor.HasQuorum = false;
+        Task writing = WriteAsync(volume, 0, 7);
+        await world.UntilAsync(() => volume.WaitReason is not null);
+        Assert.Contains("no monitor", volume.WaitReason, StringComparison.Ordinal);
+
+        world.Cluster.Monitor.HasQuorum = true;
+        await writing;
+        Assert.Equal(7, (await ReadAllAsync(volume))[0]);
+    });
 
     [Fact]
-    public async Task A_write_with_an_unknown_outcome_is_retried()
+    public void A_write_with_an_unknown_outcome_is_retried() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(ObjectSize);
-        int forgotten = 0;
-        world.SetOsdBehavior(op => op.Steps[0] is WriteOp && Interlocked.Increment(ref forgotten) == 1
-            ? FakeOsdAction.ApplyWithUnknownOutcome
-            : FakeOsdAction.Reply);
-        await volume.WriteAsync(0, new byte[] { 7 }).AsTask().WaitAsync(Limit);
-        Assert.Equal(2, forgotten);
-    }
+        int replies = 0;
+        world.InterceptReplies(
+            (step, reply) => step is WriteOp && ++replies == 1 ? new OsdOpReply(reply.Id, OpStatus.OutcomeUnknown, default, []) : reply);
+        await WriteAsync(volume, 0, 7);
+        Assert.Equal(2, replies);
+    });
 
     [Fact]
-    public async Task Limits_can_be_applied_and_removed_while_the_volume_is_in_use()
+    public void Limits_can_be_applied_and_removed_while_the_volume_is_in_use() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(ObjectSize);
-        await world.Pool.SetLimitsAsync("v", new VolumeLimits(1, 0)).WaitAsync(Limit);
-        await world.Pool.RefreshOpenVolumesAsync().WaitAsync(Limit);
-        await volume.WriteAsync(0, new byte[] { 1 }).AsTask().WaitAsync(Limit);
-        Task second = volume.WriteAsync(0, new byte[] { 2 }).AsTask();
-        await world.Time.Delays.ReadAsync().AsTask().WaitAsync(Limit); // The write is throttled.
+        await world.Pool.UpdateAsync("v", new VolumeSettings { BytesPerSecond = 1 });
+        await world.UntilAsync(() => volume.Info.Limits == new VolumeLimits(0, 1));
+        await volume.WriteAsync(0, new byte[Block]);
+        Task second = WriteAsync(volume, 0, 2);
+        await world.DelayAsync(10);
         Assert.False(second.IsCompleted);
-        await world.Pool.SetLimitsAsync("v", VolumeLimits.None).WaitAsync(Limit);
-        await world.Pool.RefreshOpenVolumesAsync().WaitAsync(Limit);
-        await second.WaitAsync(Limit); // It completes although the clock has not advanced.
-    }
+
+        await world.Pool.UpdateAsync("v", new VolumeSettings { BytesPerSecond = 0 });
+        await second; // Under the limit, it would wait longer than a test may run.
+    });
 
     /// <summary>Other clients can create objects at any time without this client being notified.</summary>
     [Fact]
-    public async Task A_shared_writer_sees_and_can_clear_data_written_by_others()
+    public void A_shared_writer_sees_and_can_clear_data_written_by_others() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
-        await world.Pool.CreateAsync("v", 3 * ObjectSize, ObjectSize).WaitAsync(Limit);
-        await using Volume one = await world.Pool.OpenSharedAsync("v").WaitAsync(Limit);
-        await using Volume two = await world.Pool.OpenSharedAsync("v").WaitAsync(Limit);
-        await one.WriteAsync(0, new byte[] { 1 }).AsTask().WaitAsync(Limit);
-        await two.WriteAsync(ObjectSize, new byte[] { 2 }).AsTask().WaitAsync(Limit);
-        world.Writers.Objects.UnionWith([$"{0:x16}", $"{1:x16}"]);
+        await world.Pool.CreateAsync("v", 3 * ObjectSize, ObjectSize);
+        await using Volume one = await world.Pool.OpenSharedAsync("v");
+        await using Volume two = await (await world.AddHostAsync("other")).Pool.OpenSharedAsync("v");
+        await one.WriteAsync(0, new byte[] { 1 });
+        await two.WriteAsync(ObjectSize, new byte[] { 2 });
         byte[] read = new byte[1];
-        await one.ReadAsync(ObjectSize, read).AsTask().WaitAsync(Limit);
+        await one.ReadAsync(ObjectSize, read);
         Assert.Equal(2, read[0]);
-        await one.WriteZeroesAsync(0, one.Size).AsTask().WaitAsync(Limit);
-        await two.ReadAsync(ObjectSize, read).AsTask().WaitAsync(Limit);
-        Assert.Equal((0, 1), (read[0], world.Cluster.Objects.Count)); // Only the directory object is left.
-    }
+        await one.WriteZeroesAsync(0, one.Size);
+        await two.ReadAsync(ObjectSize, read);
+        Assert.Equal((0, 0), (read[0], await world.CountObjectsAsync(one.Info)));
+    });
 
     [Fact]
-    public async Task Writes_fail_after_the_lock_is_lost()
+    public void Writes_fail_after_the_lock_is_lost() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(ObjectSize);
-        await volume.WriteAsync(0, new byte[] { 7 }).AsTask().WaitAsync(Limit);
-        Assert.Equal(1, world.Writers.AcquireCount);
-        world.Writers.SimulateTakeover();
-        await volume.Lost.WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeLockException>(() => volume.WriteAsync(0, new byte[] { 8 }).AsTask().WaitAsync(Limit));
-        Assert.Equal(1, world.Writers.AcquireCount);
-    }
+        await WriteAsync(volume, 0, 7);
+        await using (Volume other = await (await world.AddHostAsync("other")).Pool.OpenAsync("v"))
+        {
+            await WriteAsync(other, 0, 9);
+        }
+
+        await volume.Lost;
+        await Assert.ThrowsAsync<VolumeLockException>(() => WriteAsync(volume, 0, 8));
+        Assert.Empty(world.Pool.GetLockOwners(await world.Pool.GetAsync("v")));
+        Assert.Equal(9, (await world.ReadAsync())[0]);
+    });
 
     /// <summary>
     /// Otherwise it would be resent once this process reacquired the lock, and overwrite what the other process wrote in between.
     /// </summary>
     [Fact]
-    public async Task An_unacknowledged_write_is_canceled_when_the_lock_is_lost()
+    public void An_unacknowledged_write_is_canceled_when_the_lock_is_lost() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(ObjectSize);
-        await volume.WriteAsync(0, new byte[] { 7 }).AsTask().WaitAsync(Limit);
-        world.SetOsdBehavior(static _ => FakeOsdAction.Ignore);
-        Task writing = volume.WriteAsync(0, new byte[] { 8 }).AsTask();
-        Assert.Equal(1, world.Cluster.Objecter.InFlightCount);
-        world.Writers.SimulateTakeover();
-        await Assert.ThrowsAsync<VolumeLockException>(() => writing.WaitAsync(Limit));
-        Assert.Equal(0, world.Cluster.Objecter.InFlightCount);
-    }
+        await WriteAsync(volume, 0, 7);
+        world.BlockOsds(world.Process);
+        Task writing = WriteAsync(volume, 0, 8);
+        await using Volume other = await (await world.AddHostAsync("other")).Pool.OpenAsync("v");
+        await WriteAsync(other, 0, 9);
+        await Assert.ThrowsAsync<VolumeLockException>(() => writing);
+
+        world.UnblockAll();
+        await using Volume again = await world.Pool.OpenAsync("v");
+        await WriteAsync(again, 1, 1);
+        await world.DelayAsync(5);
+        AssertBytes([9, 1], (await ReadAllAsync(again))[..2]);
+    });
 
     [Fact]
-    public async Task Reads_beyond_the_end_return_nothing_and_writes_fail()
+    public void Reads_beyond_the_end_return_nothing_and_writes_fail() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(4096);
         Assert.Equal(0, await volume.ReadAsync(4096, new byte[1]));
-        Assert.Equal(1, await volume.ReadAsync(4095, new byte[2]).AsTask().WaitAsync(Limit));
+        Assert.Equal(1, await volume.ReadAsync(4095, new byte[2]));
         Assert.Throws<ArgumentOutOfRangeException>(() => { _ = volume.WriteAsync(4095, new byte[2]); });
         Assert.Throws<ArgumentOutOfRangeException>(() => { _ = volume.DiscardAsync(1, long.MaxValue); });
-    }
+    });
 
     [Fact]
-    public async Task A_stream_reads_and_writes_at_its_position()
+    public void A_stream_reads_and_writes_at_its_position() => Simulate(async world =>
     {
-        await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(2 * ObjectSize);
         await using Stream stream = volume.OpenStream();
         stream.Seek(-10, SeekOrigin.End);
-        await stream.WriteAsync("0123456789"u8.ToArray()).AsTask().WaitAsync(Limit);
-        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => stream.WriteAsync(new byte[1]).AsTask());
+        await stream.WriteAsync("0123456789"u8.ToArray());
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => stream.WriteAsync(new byte[1]).ToTask());
         stream.Position -= 3;
-        using StreamReader reader = new(stream);
-        Assert.Equal("789", await reader.ReadToEndAsync().WaitAsync(Limit));
-    }
+        byte[] read = new byte[10];
+        Assert.Equal("789"u8.ToArray(), read[..await stream.ReadAsync(read)]);
+        Assert.Equal(0, await stream.ReadAsync(read));
+    });
+
+    [Fact]
+    public void IO_waits_while_the_client_has_lost_its_access_and_the_monitors_report_why() => Simulate(async world =>
+    {
+        const string Entity = "client.host1";
+        Capabilities caps = new() { Mon = "profile volumes pool=data", Osd = "profile volumes pool=data" };
+        await world.RunAsync(new Command { AuthAdd = new AuthAdd { Entity = Entity, Caps = caps } });
+        await world.CreateFilledAsync(1, objects: 2);
+        Volume volume = await (await world.AddHostAsync("host1", Entity)).Pool.OpenAsync("v");
+        await WriteAsync(volume, 0, 2);
+
+        await world.RunAsync(new Command { AuthCaps = new AuthCaps { Entity = Entity, Caps = new Capabilities { Mon = caps.Mon } } });
+        Task waiting = Task.WhenAll(WriteAsync(volume, 0, 3), ReadAllAsync(volume));
+        await world.DelayAsync(60);
+        Assert.False(waiting.IsCompleted);
+        await world.RunAsync(new Command { AuthCaps = new AuthCaps { Entity = Entity, Caps = caps } });
+        await waiting;
+
+        await world.RunAsync(new Command { AuthRevoke = new AuthRevoke { Entity = Entity, Confirm = true } });
+        Task[] blocked = [WriteAsync(volume, 0, 4), ReadAllAsync(volume)];
+        await world.DelayAsync(60);
+        Assert.DoesNotContain(blocked, static t => t.IsCompleted);
+        ErrorAssert.Mentions((await world.Pool.GetAsync("v")).WaitReason, Entity, "revoked");
+    });
 
     private static ValueTask ApplyRandomChange(Volume volume, byte[] model, Random random, int offset, int length)
     {

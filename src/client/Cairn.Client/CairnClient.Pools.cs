@@ -26,7 +26,7 @@ public sealed partial class CairnClient
         return await OpenPoolAsync(name, cancellationToken).NoContext();
     }
 
-    /// <summary>Removes a pool and all its data.</summary>
+    /// <summary>Removes a pool and all its data, unless its volumes are open or have clones in other pools.</summary>
     /// <param name="name">The pool name.</param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
     /// <returns>A task that completes when the pool has been removed.</returns>
@@ -36,7 +36,8 @@ public sealed partial class CairnClient
     public Task RemovePoolAsync(string name, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
-        return ExecuteCommandAsync(new Command { PoolRemove = new PoolRemove { Name = name, ConfirmName = name } }, cancellationToken);
+        PoolRemove remove = new() { Name = name, ConfirmName = name, Confirm = true };
+        return ExecuteCommandAsync(new Command { PoolRemove = remove }, cancellationToken);
     }
 
     /// <summary>Gets the space usage of the cluster and its pools.</summary>

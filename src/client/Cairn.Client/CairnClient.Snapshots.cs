@@ -25,16 +25,34 @@ public sealed partial class CairnClient
         return CreateSnapshotAsync(this, _objecter, [.. namespaces], cancellationToken);
     }
 
+    /// <summary>Takes a snapshot of several namespaces at the same instant, with the caller's own commands to the monitors.</summary>
+    /// <param name="namespaces">The namespaces, at most 1,000.</param>
+    /// <param name="create">Has the monitors create the snapshot, and returns its number. It may be called several times.</param>
+    /// <param name="discard">Removes a snapshot that turned out not to be consistent.</param>
+    /// <param name="cancellationToken">Cancels the wait. The snapshot may still be created.</param>
+    /// <returns>The snapshot from the last call of <paramref name="create"/>.</returns>
+    public Task<SnapshotInfo> CoordinateSnapshotAsync(
+        IEnumerable<PoolContext> namespaces,
+        Func<CancellationToken, Task<long>> create,
+        Func<long, CancellationToken, Task> discard,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(namespaces);
+        return CreateSnapshotAsync(this, _objecter, [.. namespaces], cancellationToken, (create, discard));
+    }
+
     internal static async Task<SnapshotInfo> CreateSnapshotAsync(
         IMonitorCommandClient monitors,
         Objecter.OsdObjecter objecter,
         IReadOnlyList<PoolContext> namespaces,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken,
+        (Func<CancellationToken, Task<long>> Create, Func<long, CancellationToken, Task> Discard)? commands = null)
     {
         PoolContext[] distinct = [.. namespaces.DistinctBy(static n => (n.PoolId, n.Handle.Identity, n.Namespace))];
         ArgumentOutOfRangeException.ThrowIfZero(distinct.Length, nameof(namespaces));
         ArgumentOutOfRangeException.ThrowIfGreaterThan(distinct.Length, PauseOp.MaxNamespaces, nameof(namespaces));
         return PoolContext.ToSnapshotInfo(
-            await new SnapshotCoordinator(monitors, objecter, distinct).CreateSnapshotAsync(cancellationToken).NoContext());
+            await new SnapshotCoordinator(monitors, objecter, distinct) { Commands = commands }
+                .CreateSnapshotAsync(cancellationToken).NoContext());
     }
 }

@@ -63,9 +63,11 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
 
     internal IClientEnvironment ClientEnvironment { get; }
 
-    internal TimeProvider Time => ClientEnvironment.Time;
+    /// <summary>The clock that the client uses.</summary>
+    public TimeProvider Time => ClientEnvironment.Time;
 
-    internal string HostName => ClientEnvironment.HostName;
+    /// <summary>The host name that the client reports to the monitors.</summary>
+    public string HostName => ClientEnvironment.HostName;
 
     /// <summary>The latest map received, or null before the first one.</summary>
     internal OsdMap? LatestMap => _objecter.Map;

@@ -54,11 +54,9 @@ public sealed class ObjectOperation
     public ObjectOperation SetOmap(IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> entries) =>
         Add(new OmapSetOp([.. RequireNotNull(entries)]));
 
-    /// <summary>
-    /// Like <see cref="SetOmap"/>, for entries that record a pending removal. Up to 4 KiB are accepted even in a full cluster.
-    /// </summary>
-    internal ObjectOperation SetOmapForReclaim(IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> entries) =>
-        Add(new OmapSetOp([.. RequireNotNull(entries)]) { IsForReclaim = true });
+    /// <summary>Rolls the object back to a snapshot. If it did not exist then, it is removed.</summary>
+    /// <inheritdoc cref="Create" path="/returns"/>
+    public ObjectOperation Restore(long snapshot) => Add(new RollbackOp(RequireNonNegative(snapshot)));
 
     /// <summary>Removes omap entries. Missing keys are ignored.</summary>
     /// <inheritdoc cref="Create" path="/returns"/>

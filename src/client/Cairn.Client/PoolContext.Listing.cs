@@ -10,7 +10,7 @@ public sealed partial class PoolContext
 {
     private const int ListPageObjects = 1000;
 
-    private PoolScanner Scanner => new(_objecter, _pool, Namespace, _snapshot);
+    private PoolScanner Scanner => new(_objecter, _pool, Namespace, _snapshot, StartEpoch);
 
     /// <summary>
     /// Lists the objects of this namespace in no particular order. Concurrent changes may or may not be seen; at a snapshot, the listing is

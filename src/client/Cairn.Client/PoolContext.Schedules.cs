@@ -34,8 +34,5 @@ public sealed partial class PoolContext
     public Task AdoptSnapshotAsync(long snapshot, CancellationToken cancellationToken = default) => Monitors.SubmitCommandAsync(
         new Command { SnapshotDetach = new SnapshotDetach { Namespace = WireName, Snapshot = (ulong)snapshot } }, cancellationToken);
 
-    /// <summary>Whether the snapshot was created by the schedule, which will also remove it.</summary>
-    internal bool IsScheduled(long snapshot) => Schedule?.SnapshotIds.Contains((ulong)snapshot) == true;
-
     private SnapshotSchedule? Schedule => MapWithPool?.SnapshotSchedules.GetValueOrDefault(new NamespaceId(PoolId, Namespace));
 }

@@ -95,35 +95,6 @@ public sealed partial class PoolContext
         }
     }
 
-    /// <summary>
-    /// Returns the ranges in which an object may differ from a snapshot, with 4 KiB granularity, up to the object's size in this context's
-    /// view.
-    /// </summary>
-    /// <exception cref="ObjectNotFoundException">The object does not exist in this context's view.</exception>
-    internal async Task<IReadOnlyList<StoredRange>> GetChangedRangesAsync(
-        string name, ulong since, ulong offset, ulong length, CancellationToken cancellationToken)
-    {
-        using OpResponse response =
-            await SubmitAsync(name, [new MapChangedExtentsOp(since, offset, length)], cancellationToken).NoContext();
-        return StoredRange.Decode(response.Reply.Results[0].Data.Span);
-    }
-
-    /// <inheritdoc cref="IMonitorCommandClient.RefreshAsync"/>
-    internal Task RefreshMapAsync(CancellationToken cancellationToken) => Monitors.RefreshAsync(cancellationToken);
-
-    /// <summary>
-    /// Creates a snapshot of several namespaces at the same instant. See
-    /// <see cref="CairnClient.CreateSnapshotAsync(IEnumerable{PoolContext}, CancellationToken)"/>.
-    /// </summary>
-    internal Task<SnapshotInfo> CreateSnapshotAsync(IReadOnlyList<PoolContext> namespaces, CancellationToken cancellationToken) =>
-        CairnClient.CreateSnapshotAsync(Monitors, _objecter, namespaces, cancellationToken);
-
-    /// <summary>Opens the default namespace of another pool by pool ID.</summary>
-    /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
-    internal PoolContext OpenPool(long pool) => _objecter.Map is { } map && map.Pools.GetValueOrDefault(pool) is { } found
-        ? new PoolContext(_objecter, new PoolHandle(map, found), "", _monitors)
-        : throw new PoolNotFoundException($"pool {pool} no longer exists");
-
     internal static SnapshotInfo ToSnapshotInfo(Snapshot snapshot) =>
         new((long)snapshot.Id, DateTimeOffset.FromUnixTimeMilliseconds(snapshot.CreatedUnixMs));
 

@@ -40,7 +40,8 @@ public sealed partial class PoolContext
 
     internal TimeProvider Time => _objecter.Time;
 
-    internal long PoolId => _pool.Id;
+    /// <summary>The ID of the pool, which does not change when it is renamed.</summary>
+    public long PoolId => _pool.Id;
 
     /// <summary>The name of the pool at the time it was opened.</summary>
     public string PoolName => _pool.Name;
@@ -199,7 +200,7 @@ public sealed partial class PoolContext
     }
 
     private ValueTask<OpResponse> SubmitAsync(
-        string name, IReadOnlyList<ObjectOp> steps, CancellationToken cancellationToken, Epoch startEpoch = default)
+        string name, IReadOnlyList<ObjectOp> steps, CancellationToken cancellationToken)
     {
         ObjectNameValidator.Validate(Namespace, name);
         if (RequestLimits.Validate(steps) is { } fault)
@@ -213,7 +214,7 @@ public sealed partial class PoolContext
         }
 
         return _objecter.SubmitAsync(
-            _pool, new ObjectId(PoolId, Namespace, name, _snapshot), steps, _describe, cancellationToken, startEpoch);
+            _pool, new ObjectId(PoolId, Namespace, name, _snapshot), steps, _describe, cancellationToken, StartEpoch);
     }
 
     private string DescribeObject(string name) =>

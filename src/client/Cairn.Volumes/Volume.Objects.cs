@@ -1,7 +1,5 @@
 using System.Runtime.CompilerServices;
 using Cairn.Client;
-using Cairn.Objects.Operations;
-using Cairn.Volumes.Directory;
 
 namespace Cairn.Volumes;
 
@@ -13,31 +11,40 @@ public sealed partial class Volume
     /// <summary>The number of objects that a large operation processes concurrently.</summary>
     internal const int ObjectConcurrency = 32;
 
-    private const int ZeroBytes = 1 << 20;
-
-    private static readonly Lazy<byte[]> Zeroes = new(static () => new byte[ZeroBytes]);
-
     /// <summary>Reads a range within a single object.</summary>
     /// <returns>The data, which the caller must dispose.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     internal async ValueTask<ObjectChunk> ReadChunkAsync(long offset, int length)
     {
         long number = offset >> _shift;
-        long overlap = Parent?.Size ?? 0;
-        if (_exclusiveLock.IsObjectAbsent(number))
+        while (true)
         {
-            return await ReadFromParentAsync(offset, length, overlap).NoContext();
-        }
+            // The object map is consulted first, because it is valid only with a view that is at least as new.
+            Handle?.ThrowIfInvalid();
+            bool isAbsent = _exclusiveLock.IsObjectAbsent(number);
+            ReadView view = _view;
+            try
+            {
+                try
+                {
+                    if (!isAbsent)
+                    {
+                        return new ObjectChunk(
+                            await view.Objects.ReadBufferAsync(ObjectNames.Get(number), GetOffsetInObject(offset), length).NoContext(),
+                            length);
+                    }
+                }
+                catch (ObjectNotFoundException)
+                {
+                    // The range has never been written, or has been discarded.
+                }
 
-        try
-        {
-            return new ObjectChunk(
-                await _data.ReadBufferAsync(VolumeNames.GetObjectName(number), GetOffsetInObject(offset), length).NoContext(),
-                length);
-        }
-        catch (ObjectNotFoundException)
-        {
-            return await ReadFromParentAsync(offset, length, overlap).NoContext();
+                return view.Parent is { } parent ? await parent.ReadAsync(offset, length).NoContext() : new ObjectChunk(null, length);
+            }
+            catch (CairnException error) when (IsRecoverable(view, error))
+            {
+                await RecoverAsync(view, error).NoContext();
+            }
         }
     }
 
@@ -47,39 +54,6 @@ public sealed partial class Volume
     /// <summary>Waits as long as the volume's QoS limits require.</summary>
     internal ValueTask ThrottleAsync(long bytes) =>
         _volumeThrottle.IsUnlimited ? ValueTask.CompletedTask : _volumeThrottle.WaitAsync(bytes);
-
-    /// <summary>
-    /// Reads a range for which the volume had no object. If a clone has been flattened in the meantime, it now has the object.
-    /// </summary>
-    /// <param name="overlap">The parent overlap before the object was looked up.</param>
-    private async ValueTask<ObjectChunk> ReadFromParentAsync(long offset, int length, long overlap)
-    {
-        if (Parent is not { } parent)
-        {
-            return new ObjectChunk(null, length);
-        }
-
-        try
-        {
-            ObjectChunk chunk = await parent.ReadAsync(offset, length).NoContext();
-            if (parent.Size == overlap)
-            {
-                return chunk;
-            }
-
-            chunk.Dispose();
-        }
-        catch (SnapshotNotFoundException)
-        {
-            // The parent snapshot may be removed as soon as the clone has been flattened.
-            if (parent.Size == overlap && !await CloneLayer.HasObjectAsync(offset >> _shift).NoContext())
-            {
-                throw;
-            }
-        }
-
-        return await ReadChunkAsync(offset, length).NoContext();
-    }
 
     internal long GetOffsetInObject(long offset) => offset & ((1L << _shift) - 1);
 
@@ -115,7 +89,7 @@ public sealed partial class Volume
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask WriteCoreAsync(long offset, ReadOnlyMemory<byte> data)
+    internal async ValueTask WriteCoreAsync(long offset, ReadOnlyMemory<byte> data)
     {
         Writing.WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, data.Length);
         try
@@ -133,7 +107,7 @@ public sealed partial class Volume
             for (int at = 0; at < data.Length;)
             {
                 int length = GetLengthInObject(offset + at, data.Length - at);
-                tasks.Add(WriteChunkAsync(offset + at, data.Slice(at, length)).AsTask());
+                tasks.Add(WriteChunkAsync(offset + at, data.Slice(at, length)).ToTask());
                 at += length;
             }
 
@@ -145,19 +119,7 @@ public sealed partial class Volume
         }
     }
 
-    private async ValueTask WriteAllocatedZeroesAsync(long offset, long length)
-    {
-        for (long end = offset + length; offset < end;)
-        {
-            int chunk = (int)Math.Min(ZeroBytes - (offset & (ZeroBytes - 1)), end - offset);
-            await WriteCoreAsync(offset, Zeroes.Value.AsMemory(0, chunk)).NoContext();
-            offset += chunk;
-        }
-    }
-
-    /// <summary>
-    /// Removes the objects that are entirely within the range, and zeroes the affected parts of the others if they exist.
-    /// </summary>
+    /// <summary>Removes the objects that are entirely within the range, and zeroes the affected parts of the others.</summary>
     /// <param name="isHint">Whether the request is only a discard hint, so that the caller does not rely on the zeros.</param>
     private async ValueTask PunchHoleAsync(long offset, long length, bool isHint = false)
     {
@@ -170,15 +132,30 @@ public sealed partial class Volume
         try
         {
             await ticket.Ready.NoContext();
-            end = reachesEnd && end >= Size ? objectEnd : end; // If the volume has already grown, there may be data beyond that end.
             await ThrottleAsync(0).NoContext();
-            await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, (end - 1) >> _shift).NoContext();
-            await Parallel.ForEachAsync(
-                Parent is null
-                    ? _exclusiveLock.ListExistingObjectsAsync(offset >> _shift, CountObjects(end))
-                    : CloneLayer.ListOwnOrInheritedObjectsAsync(Parent, offset, end),
-                new ParallelOptions { MaxDegreeOfParallelism = ObjectConcurrency },
-                (number, _) => PunchObjectHoleAsync(number, offset, end, isHint)).NoContext();
+            await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, offset >> _shift).NoContext();
+
+            // If the volume has already grown, there may be data beyond that end. Only the owner of the lock knows the current size.
+            end = reachesEnd && end >= Size ? objectEnd : end;
+            bool hasObjects = false;
+            await Concurrency.ForEachAsync(
+                CloneLayer?.ListOwnOrInheritedObjectsAsync(offset >> _shift, CountObjects(end))
+                    ?? _exclusiveLock.ListExistingObjectsAsync(offset >> _shift, CountObjects(end)),
+                ObjectConcurrency,
+                number =>
+                {
+                    hasObjects = true;
+                    return PunchObjectHoleAsync(number, offset, end, isHint);
+                }).NoContext();
+
+            // A range without objects needs no I/O, so no OSD has confirmed that this process may still write. The lease suffices for
+            // a hint, and for a job, whose completion the monitors check.
+            bool isConfirmed = hasObjects || ((isHint || _mode.HasFlag(VolumeMode.Job)) && Handle!.HasLease);
+            await (isConfirmed ? Task.CompletedTask : ConfirmLockAsync()).NoContext();
+            if (_exclusiveLock.Lost.IsCompleted)
+            {
+                throw await _exclusiveLock.GetLossErrorAsync().NoContext();
+            }
         }
         finally
         {
@@ -186,11 +163,13 @@ public sealed partial class Volume
         }
     }
 
-    /// <summary>Removes the data beyond the volume's end after it has been shrunk.</summary>
-    internal ValueTask TrimBeyondEndAsync(long previousSize) =>
-        previousSize > Size ? PunchHoleAsync(Size, previousSize - Size) : ValueTask.CompletedTask;
+    /// <summary>Sends an operation that needs the lock but changes nothing. Unlike a heartbeat, it works without the monitors.</summary>
+    private Task ConfirmLockAsync() => ModifyObjectAsync(long.MaxValue, new ObjectOperation().Remove()).ToTask();
 
-    private async ValueTask PunchObjectHoleAsync(long number, long from, long to, bool isHint)
+    /// <summary>Removes the data beyond the volume's end after it has been shrunk.</summary>
+    internal ValueTask TrimBeyondEndAsync() => Info.DataEnd > Size ? PunchHoleAsync(Size, Info.DataEnd - Size) : ValueTask.CompletedTask;
+
+    private async Task PunchObjectHoleAsync(long number, long from, long to, bool isHint)
     {
         try
         {
@@ -204,7 +183,7 @@ public sealed partial class Volume
 
     private async ValueTask PunchObjectHoleCoreAsync(long number, long from, long to, bool isHint)
     {
-        if (await CloneLayer.TryZeroInheritedRangeAsync(number, from, to, isHint).NoContext())
+        if (CloneLayer is { } clone && await clone.TryZeroInheritedRangeAsync(number, from, to, isHint).NoContext())
         {
             return;
         }
@@ -213,41 +192,38 @@ public sealed partial class Volume
         long end = start + Info.ObjectSize;
         if (from <= start && to >= end)
         {
-            await ModifyObjectAsync(number, new RemoveOp()).NoContext();
+            await ModifyObjectAsync(number, new ObjectOperation().Remove()).NoContext();
             _exclusiveLock.MarkObjectRemoved(number);
             return;
         }
 
         from = Math.Max(from, start);
-        await ModifyObjectAsync(number, new ZeroOp((ulong)(from - start), (ulong)(Math.Min(to, end) - from)), isHint).NoContext();
+        await ModifyObjectAsync(number, new ObjectOperation().Zero(from - start, Math.Min(to, end) - from), isHint).NoContext();
     }
 
     private ValueTask WriteChunkAsync(long offset, ReadOnlyMemory<byte> data)
     {
-        if (Parent is not null)
+        if (CloneLayer is { } clone)
         {
-            return CloneLayer.WriteWithCopyUpAsync(offset, data);
+            return clone.WriteWithCopyUpAsync(offset, data);
         }
 
         long number = offset >> _shift;
         _exclusiveLock.MarkObjectExists(number);
-        return ModifyObjectAsync(number, new WriteOp((ulong)GetOffsetInObject(offset), data));
+        return ModifyObjectAsync(number, new ObjectOperation().Write(GetOffsetInObject(offset), data));
     }
-
-    internal ValueTask ModifyObjectAsync(long number, ObjectOp step, bool isHint = false) => ModifyObjectAsync(number, [step], isHint);
 
     /// <summary>Applies steps to an object atomically, retrying as often as necessary.</summary>
     /// <param name="isHint">Whether the change is only a hint, which is not worth waiting for if the pool is full.</param>
     /// <exception cref="NoSpaceException">The pool is full, and the change is only a hint.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    internal async ValueTask ModifyObjectAsync(long number, IReadOnlyList<ObjectOp> steps, bool isHint = false)
+    internal async ValueTask ModifyObjectAsync(long number, ObjectOperation steps, bool isHint = false)
     {
         while (true)
         {
             try
             {
-                await _data.ApplyAsync(
-                    VolumeNames.GetObjectName(number), steps, _exclusiveLock.AcquiredEpoch, _exclusiveLock.LostToken).NoContext();
+                await _exclusiveLock.Writes.ExecuteAsync(ObjectNames.Get(number), steps, _exclusiveLock.LostToken).NoContext();
                 return;
             }
             catch (ObjectNotFoundException)
@@ -257,8 +233,7 @@ public sealed partial class Volume
             catch (Exception error)
                 when (error is FencedException || (error is OperationCanceledException && _exclusiveLock.Lost.IsCompleted))
             {
-                _exclusiveLock.MarkLost();
-                throw new VolumeLockException("the volume has been taken over by another process", error);
+                throw await _exclusiveLock.GetLossErrorAsync(error).NoContext();
             }
             catch (CairnException error) when (Writing.RetryPolicy.IsRetryable(error) && !(isHint && error is NoSpaceException))
             {

@@ -1,9 +1,7 @@
 using Cairn.Client;
-using Cairn.Maps.Namespaces;
-using Cairn.Volumes.Clones;
-using Cairn.Volumes.Directory;
 using Cairn.Volumes.Extents;
 using Cairn.Volumes.Writing;
+using static Cairn.Volumes.Concurrency;
 
 namespace Cairn.Volumes;
 
@@ -20,8 +18,6 @@ namespace Cairn.Volumes;
 /// </remarks>
 public sealed partial class Volume : IAsyncDisposable
 {
-    private readonly PoolContext _data;
-    private readonly Action<Volume> _onClosed;
     private readonly ExclusiveLock _exclusiveLock;
     private readonly RetryPolicy _retryPolicy;
     private readonly VolumeThrottle _volumeThrottle;
@@ -30,41 +26,17 @@ public sealed partial class Volume : IAsyncDisposable
     private VolumeInfo _info;
     private int _isClosed;
 
-    internal Volume(
-        VolumeInfo info,
-        PoolContext data,
-        IVolumeLockProvider lockProvider,
-        TimeProvider time,
-        bool isReadOnly,
-        Action<Volume> onClosed,
-        bool isShared = false)
-    {
-        _info = info;
-        _data = data;
-        _onClosed = onClosed;
-        _shift = int.Log2(info.ObjectSize);
-        _retryPolicy = new RetryPolicy(time);
-        _exclusiveLock = new ExclusiveLock(lockProvider, () => CountObjects(Info.DataEnd), _retryPolicy, isShared);
-        _volumeThrottle = new VolumeThrottle(time);
-        _volumeThrottle.SetLimits(info.Limits);
-        IsReadOnly = isReadOnly;
-        IsShared = isShared;
-        CloneLayer = new CloneLayer(this, data, _exclusiveLock);
-        Extents = new ExtentMapper(this, data, _exclusiveLock);
-        Changes = new VolumeDiffCalculator(this, data, _exclusiveLock);
-    }
-
-    /// <summary>The volume's metadata. A resize or rename by another process is reflected within a second or two.</summary>
+    /// <summary>The volume's metadata. A resize or rename by another process is reflected within a few seconds.</summary>
     public VolumeInfo Info => Volatile.Read(ref _info);
 
     /// <summary>Gets the size in bytes.</summary>
     public long Size => Info.Size;
 
     /// <summary>Whether the volume was opened read-only.</summary>
-    public bool IsReadOnly { get; }
+    public bool IsReadOnly => !_mode.HasFlag(VolumeMode.Write);
 
     /// <summary>Whether other processes may write to the volume concurrently. See <see cref="VolumePool.OpenSharedAsync"/>.</summary>
-    public bool IsShared { get; }
+    public bool IsShared => _mode.HasFlag(VolumeMode.Shared);
 
     /// <summary>
     /// Whether clients that used the volume through this process may reconnect and continue writing. The process that serves them then must
@@ -78,23 +50,13 @@ public sealed partial class Volume : IAsyncDisposable
     public string? WaitReason => _retryPolicy.Reason;
 
     /// <summary>
-    /// Completes when another process has taken over the volume. From then on, no write from this process is applied, and writes fail with
-    /// <see cref="VolumeLockException"/>.
+    /// Completes when another process has taken over the volume, or when it was removed, restored or shrunk by force. From then on, no
+    /// write from this process is applied. After a takeover, writes fail with <see cref="VolumeLockException"/>. After a forced change,
+    /// every operation fails with the code VOLUME_INVALIDATED.
     /// </summary>
     public Task Lost => _exclusiveLock.Lost;
 
-    /// <summary>The parent's data as seen by this clone, or null if the volume is not a clone or has been flattened.</summary>
-    internal ParentLayer? Parent { get; init; }
-
-    /// <summary>
-    /// Opens the parent as it was visible at a snapshot. Null if there never was a parent or nothing depends on it any more.
-    /// </summary>
-    internal Func<long, CancellationToken, Task<ParentLayer?>>? OpenParentAt { get; init; }
-
-    /// <summary>Flattens the clone while it is in use, or null if background flattening is disabled.</summary>
-    internal Flattener? Flattener { get; init; }
-
-    internal CloneLayer CloneLayer { get; }
+    internal ExclusiveLock ExclusiveLock => _exclusiveLock;
 
     internal ExtentMapper Extents { get; }
 
@@ -106,6 +68,8 @@ public sealed partial class Volume : IAsyncDisposable
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
         cancellationToken.ThrowIfCancellationRequested();
+        ObjectDisposedException.ThrowIf(_isClosed != 0, this);
+        Handle?.ThrowIfInvalid();
         destination = destination[..(int)Math.Clamp(Size - offset, 0, destination.Length)];
         return destination.IsEmpty ? ValueTask.FromResult(0) : WithCancellation(ReadCoreAsync(offset, destination), cancellationToken);
     }
@@ -126,6 +90,7 @@ public sealed partial class Volume : IAsyncDisposable
     public ValueTask FlushAsync(CancellationToken cancellationToken = default)
     {
         ObjectDisposedException.ThrowIf(_isClosed != 0, this);
+        Handle?.ThrowIfInvalid();
         return cancellationToken.IsCancellationRequested ? ValueTask.FromCanceled(cancellationToken) : ValueTask.CompletedTask;
     }
 
@@ -154,7 +119,7 @@ public sealed partial class Volume : IAsyncDisposable
         ValidateWrite(offset, length);
         cancellationToken.ThrowIfCancellationRequested();
         return length == 0 ? ValueTask.CompletedTask
-            : WithCancellation(allocate ? WriteAllocatedZeroesAsync(offset, length) : PunchHoleAsync(offset, length), cancellationToken);
+            : WithCancellation(allocate ? ZeroWriter.WriteAsync(this, offset, length) : PunchHoleAsync(offset, length), cancellationToken);
     }
 
     /// <summary>
@@ -166,8 +131,8 @@ public sealed partial class Volume : IAsyncDisposable
         Extents.GetExtentsAsync(offset, length, cancellationToken);
 
     /// <summary>
-    /// Lists the extents in a range that may have changed since a snapshot, in order and with 4 KiB granularity. It reads no data, and its
-    /// cost depends only on the amount of change. Concurrent writes may or may not be reflected.
+    /// Lists the extents in a range that may have changed since a snapshot, in order and with 4 KiB granularity. Its cost depends only
+    /// on the amount of change. Concurrent writes may or may not be reflected.
     /// </summary>
     /// <param name="since">The snapshot ID (<see cref="VolumeSnapshot.Id"/>), or null to list all data in the volume.</param>
     /// <param name="offset">The start of the range.</param>
@@ -183,9 +148,8 @@ public sealed partial class Volume : IAsyncDisposable
         Changes.GetChangedExtentsAsync(since, offset, length, cancellationToken);
 
     /// <summary>Acquires the exclusive lock now instead of at the first write.</summary>
-    /// <param name="getRefusalReason">See <see cref="IVolumeLockProvider.AcquireAsync"/>.</param>
-    /// <exception cref="VolumeLockException">This process has previously lost the lock, or the takeover was refused.</exception>
-    internal Task AcquireLockAsync(Func<NamespaceState, string?>? getRefusalReason = null) => _exclusiveLock.AcquireAsync(getRefusalReason);
+    /// <inheritdoc cref="ExclusiveLock.AcquireAsync(Func{NamespaceLock, string})"/>
+    internal Task AcquireLockAsync(Func<NamespaceLock, string?>? getRefusalReason = null) => _exclusiveLock.AcquireAsync(getRefusalReason);
 
     /// <summary>
     /// Opens a seekable stream positioned at the start of the volume. The stream cannot grow. Closing it leaves the volume open.
@@ -202,26 +166,13 @@ public sealed partial class Volume : IAsyncDisposable
 
         _retryPolicy.Cancel();
         await _writeSequencer.WhenIdleAsync().NoContext();
-        await CloseParentAsync().NoContext();
-        await _exclusiveLock.ReleaseAsync(ClientsMayReconnect).NoContext();
-        _onClosed(this);
-    }
-
-    /// <summary>Records that another process has taken over the volume.</summary>
-    internal void MarkLockLost() => _exclusiveLock.MarkLost();
-
-    /// <summary>Applies changes made by another process, such as a new size or new limits.</summary>
-    internal void Update(VolumeInfo info)
-    {
-        Volatile.Write(ref _info, info);
-        _volumeThrottle.SetLimits(info.Limits);
-    }
-
-    /// <summary>Stops background flattening and closes the parent. All writes must have completed.</summary>
-    private async ValueTask CloseParentAsync()
-    {
-        await (Flattener?.StopAsync() ?? Task.CompletedTask).NoContext();
-        await (Parent?.DisposeAsync() ?? ValueTask.CompletedTask).NoContext();
+        await (CloneLayer?.StopFlatteningAsync() ?? Task.CompletedTask).NoContext();
+        if (Handle is { } handle)
+        {
+            // After a takeover or a refusal, a client that reconnects cannot write, so it is not worth waiting for.
+            bool staysOpen = ClientsMayReconnect && (handle.Error is not null || !(Lost.IsCompleted || _exclusiveLock.WasRefused));
+            await Task.WhenAll(_exclusiveLock.ReleaseAsync(ClientsMayReconnect), handle.CloseAsync(staysOpen)).NoContext();
+        }
     }
 
     private void ValidateWrite(long offset, long length)
@@ -229,6 +180,7 @@ public sealed partial class Volume : IAsyncDisposable
         ObjectDisposedException.ThrowIf(_isClosed != 0, this);
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
         ArgumentOutOfRangeException.ThrowIfNegative(length);
+        Handle?.ThrowIfInvalid();
         if (length > Size - offset)
         {
             throw new ArgumentOutOfRangeException(
@@ -240,14 +192,4 @@ public sealed partial class Volume : IAsyncDisposable
             throw new VolumeException(ErrorCode.VolumeReadOnly, $"volume {Info} is open read-only");
         }
     }
-
-    private static ValueTask WithCancellation(ValueTask operation, CancellationToken cancellationToken) =>
-        cancellationToken.CanBeCanceled && !operation.IsCompleted
-            ? new ValueTask(operation.AsTask().WaitAsync(cancellationToken))
-            : operation;
-
-    private static ValueTask<int> WithCancellation(ValueTask<int> operation, CancellationToken cancellationToken) =>
-        cancellationToken.CanBeCanceled && !operation.IsCompleted
-            ? new ValueTask<int>(operation.AsTask().WaitAsync(cancellationToken))
-            : operation;
 }

@@ -1,4 +1,6 @@
-using Cairn.Volumes.Directory;
+using System.Globalization;
+using Cairn.Client;
+using Cairn.Maps.Volumes;
 
 namespace Cairn.Volumes;
 
@@ -14,45 +16,145 @@ public sealed record VolumeInfo
     /// <summary>The pool name.</summary>
     public required string Pool { get; init; }
 
+    /// <summary>The pool ID.</summary>
+    public long PoolId { get; init; }
+
     /// <summary>The size in bytes.</summary>
     public required long Size { get; init; }
 
     /// <summary>The size in bytes of each object that stores a part of the volume.</summary>
     public required int ObjectSize { get; init; }
 
-    /// <summary>The creation time, by the clock of the client that created the volume.</summary>
+    /// <summary>The creation time, by the monitors' clock.</summary>
     public DateTimeOffset Created { get; init; }
 
     /// <summary>The volume's I/O rate limits.</summary>
     public VolumeLimits Limits { get; init; } = VolumeLimits.None;
 
-    /// <summary>The namespace in which the volume's data objects are stored.</summary>
-    internal string Namespace => VolumeNames.GetNamespace(Id);
+    /// <summary>Whether a second writer is refused, instead of taking over the exclusive lock.</summary>
+    public bool HasStrictLock { get; init; }
 
-    /// <summary>
-    /// Whether the volume is being restored to a snapshot, during which it cannot be opened. See
-    /// <see cref="VolumeSnapshots.RestoreAsync"/>.
-    /// </summary>
-    public bool IsBeingRestored { get; init; }
+    /// <summary>The labels that applications have attached to the volume.</summary>
+    public IReadOnlyDictionary<string, string> Labels { get; init; } = new Dictionary<string, string>();
 
-    /// <summary>A key that identifies what is opened: the live volume or one of its snapshots.</summary>
-    internal string Key => Snapshot.Length == 0 ? Id : $"{Id}@{SnapshotId}";
-
-    /// <summary>The offset beyond which the volume has no objects. It exceeds the size only while the volume is being shrunk.</summary>
-    internal long DataEnd { get; init; }
+    /// <summary>The operation that has been started on the volume and has not finished. It may have been interrupted.</summary>
+    public VolumeOperation Operation { get; init; }
 
     /// <summary>The name of the snapshot that this describes, or its ID if it has no name. Empty for the live volume.</summary>
     public string Snapshot { get; init; } = "";
 
     /// <summary>The ID of the snapshot that this describes, or 0 for the live volume.</summary>
-    internal long SnapshotId { get; init; }
+    public long SnapshotId { get; init; }
 
-    /// <summary>Whether the volume was cloned from a snapshot and still depends on it.</summary>
+    /// <summary>Whether the volume, or one of its snapshots, still depends on the snapshot that it was cloned from.</summary>
     public bool IsClone { get; init; }
+
+    /// <summary>That snapshot, such as "vms/base@golden", or an empty string. Not set in <see cref="Volume.Info"/>.</summary>
+    public string Origin { get; init; } = "";
+
+    /// <summary>Why the volume cannot be read, or an empty string.</summary>
+    public string Damage { get; init; } = "";
+
+    /// <summary>The processes that have the volume or one of its snapshots open. Not set in <see cref="Volume.Info"/>.</summary>
+    public IReadOnlyList<VolumeUser> Users { get; init; } = [];
+
+    /// <summary>Why the I/O of one of those processes is blocked, or an empty string. Not set in <see cref="Volume.Info"/>.</summary>
+    public string WaitReason { get; init; } = "";
+
+    /// <summary>The offset beyond which the volume has no objects. It exceeds the size only while the volume is being shrunk.</summary>
+    internal long DataEnd { get; init; }
+
+    private object Scalars => (
+        Id, Name, Pool, PoolId, Size, ObjectSize, Created, Limits, HasStrictLock, Operation, Snapshot, SnapshotId, IsClone, Origin, Damage,
+        WaitReason, DataEnd);
+
+    /// <summary>Compares all properties, and the labels and users by their contents.</summary>
+    public bool Equals(VolumeInfo? other) => other is not null && Scalars.Equals(other.Scalars) && Users.SequenceEqual(other.Users)
+        && Labels.Count == other.Labels.Count && Labels.All(l => other.Labels.GetValueOrDefault(l.Key) == l.Value);
+
+    /// <inheritdoc/>
+    public override int GetHashCode() => HashCode.Combine(PoolId, Id, SnapshotId);
 
     /// <summary>Returns POOL/VOLUME, followed by @SNAPSHOT for a snapshot.</summary>
     public override string ToString() => Snapshot.Length == 0 ? $"{Pool}/{Name}" : $"{Pool}/{Name}@{Snapshot}";
+
+    /// <param name="snapshot">The snapshot to describe, or 0.</param>
+    /// <param name="snapshotName">Its name, or an empty string.</param>
+    internal static VolumeInfo From(PoolContext pool, VolumeRecord record, ulong snapshot = 0, string snapshotName = "")
+    {
+        SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(record, snapshot);
+        return new VolumeInfo
+        {
+            Id = record.Id,
+            Name = record.Name,
+            Pool = pool.PoolName,
+            PoolId = pool.PoolId,
+            Size = (long)sizes.Size,
+            DataEnd = (long)Math.Max(sizes.Size, sizes.PreviousSize),
+            ObjectSize = (int)record.ObjectSize,
+            Created = DateTimeOffset.FromUnixTimeMilliseconds(record.CreatedUnixMs),
+            Limits = new VolumeLimits((long)record.OperationsPerSecond, (long)record.BytesPerSecond),
+            HasStrictLock = record.StrictLock,
+            Labels = record.Labels.DistinctBy(static l => l.Name).ToDictionary(static l => l.Name, static l => l.Value),
+            Operation = snapshot == 0 ? (VolumeOperation)(record.Job?.Kind ?? 0) : VolumeOperation.None,
+            Snapshot = snapshot == 0 || snapshotName.Length > 0 ? snapshotName : snapshot.ToString(CultureInfo.InvariantCulture),
+            SnapshotId = (long)snapshot,
+            IsClone = record.Parent is not null,
+            Damage = record.Damage,
+        };
+    }
+
+    internal static VolumeInfo From(PoolContext pool, VolumeDescription volume)
+    {
+        NamespaceLock state = ObjectNames.GetContext(pool, volume.Record.Id).GetLock();
+        return From(pool, volume.Record) with
+        {
+            Origin = volume.Origin,
+            Damage = volume.Damage,
+            WaitReason = volume.WaitReason,
+            Users =
+            [
+                .. volume.Handles.Select(h => new VolumeUser(
+                    h.Entity, h.Client.Host, h.Client.Process, DateTimeOffset.FromUnixTimeMilliseconds(h.SinceUnixMs), (long)h.Snapshot,
+                    h.Writable, h.Writable && state.Owners.Any(o => o.ClientId == h.Client.Id), h.RunsJob)),
+            ],
+        };
+    }
 }
+
+/// <summary>An operation on a volume's data that takes several steps. If it is interrupted, repeating it completes it.</summary>
+public enum VolumeOperation
+{
+    /// <summary>There is none.</summary>
+    None,
+
+    /// <summary>An image is being imported. The volume cannot be opened, and removing it skips the trash.</summary>
+    Import,
+
+    /// <summary>A diff is being applied. The volume cannot be opened, but its snapshots can.</summary>
+    ImportDiff,
+
+    /// <summary>The volume is being restored to a snapshot. It cannot be opened, but its snapshots can.</summary>
+    Restore,
+
+    /// <summary>The data beyond the new end is being removed. The volume can be used, but cannot grow.</summary>
+    Shrink,
+
+    /// <summary>The parent's data is being copied. The volume can be used.</summary>
+    Flatten,
+}
+
+/// <summary>A process that has a volume open. It stops counting within a minute of its death.</summary>
+/// <param name="Entity">Its entity name, such as "client.host1".</param>
+/// <param name="Host">The host that it reports to run on.</param>
+/// <param name="Process">Its name and process ID.</param>
+/// <param name="Since">When it opened the volume, by the monitors' clock.</param>
+/// <param name="SnapshotId">The snapshot that it has open, or 0 for the live volume.</param>
+/// <param name="IsWritable">Whether it opened the volume for writing.</param>
+/// <param name="OwnsLock">Whether it owns the exclusive lock, which the first write acquires.</param>
+/// <param name="RunsOperation">Whether it is running the volume's <see cref="VolumeInfo.Operation"/>.</param>
+public sealed record VolumeUser(
+    string Entity, string Host, string Process, DateTimeOffset Since, long SnapshotId, bool IsWritable, bool OwnsLock, bool RunsOperation);
 
 /// <summary>A volume's I/O rate limits, for reads and writes combined. A value of 0 means no limit.</summary>
 /// <param name="OperationsPerSecond">The maximum number of operations per second, regardless of their size.</param>
@@ -61,6 +163,22 @@ public sealed record VolumeLimits(long OperationsPerSecond, long BytesPerSecond)
 {
     /// <summary>No limits.</summary>
     public static VolumeLimits None { get; } = new(0, 0);
+}
+
+/// <summary>Changes to the settings of a volume. A property that is null stays as it is.</summary>
+public sealed record VolumeSettings
+{
+    /// <summary>See <see cref="VolumeLimits.OperationsPerSecond"/>.</summary>
+    public long? OperationsPerSecond { get; init; }
+
+    /// <summary>See <see cref="VolumeLimits.BytesPerSecond"/>.</summary>
+    public long? BytesPerSecond { get; init; }
+
+    /// <summary>See <see cref="VolumeInfo.HasStrictLock"/>.</summary>
+    public bool? HasStrictLock { get; init; }
+
+    /// <summary>The labels to set, up to 32 for a volume. An empty value removes a label.</summary>
+    public IReadOnlyDictionary<string, string>? Labels { get; init; }
 }
 
 /// <summary>A range of a volume that either contains data or is a hole, which reads as zeros and uses no space.</summary>

@@ -1,45 +1,31 @@
+using System.Runtime.CompilerServices;
 using Cairn.Client;
-using Cairn.Volumes.Clones;
-using Cairn.Volumes.Directory;
-using Cairn.Volumes.Format;
-using Cairn.Volumes.Snapshots;
-using Cairn.Volumes.Writing;
+using Cairn.Maps.Volumes;
+using Cairn.Volumes.Catalog;
 
 namespace Cairn.Volumes;
 
 /// <summary>Manages the volumes of a pool. It is thread-safe, and one instance is enough for a process.</summary>
+/// <remarks>
+/// The monitors check and apply each change in one step. A method that would destroy data refuses while the volume is open, unless
+/// <c>force</c> is set. Every open handle then fails from its next operation on.
+/// </remarks>
 public sealed class VolumePool
 {
     /// <summary>The block size for disk I/O. A volume's size is a multiple of it.</summary>
-    public const int BlockBytes = 4096;
+    public const int BlockBytes = VolumeNames.BlockBytes;
 
-    /// <summary>The maximum volume size, 1 EiB.</summary>
-    private const long MaxSize = 1L << 60;
-
-    /// <summary>
-    /// The same default as in Ceph. It keeps the object count of a large volume low, while each object can still be copied quickly.
-    /// </summary>
-    private const int DefaultObjectBytes = 4 << 20;
-
-    private const int MinObjectBytes = 64 << 10;
-    private const int MaxObjectBytes = 32 << 20;
-
-    private readonly OpenVolumeTracker _openVolumes;
-
-    internal VolumePool(PoolContext pool, IVolumeMonitorClient cluster, TimeProvider time)
+    private VolumePool(CairnClient client, PoolContext pool)
     {
-        Directory = new VolumeDirectory(pool);
-        _openVolumes = new OpenVolumeTracker(Directory, time);
-        Cluster = cluster;
-        Time = time;
-        SnapshotRecords = new SnapshotDirectory(Directory);
+        (Catalog, Context) = (CatalogClient.For(client), pool);
         Snapshots = new VolumeSnapshots(this);
         Clones = new VolumeClones(this);
         Trash = new VolumeTrash(this);
+        Transfer = new VolumeTransfer(this);
     }
 
     /// <summary>The pool name.</summary>
-    public string Name => Directory.Pool.PoolName;
+    public string Name => Context.PoolName;
 
     /// <summary>Manages the snapshots of the volumes.</summary>
     public VolumeSnapshots Snapshots { get; }
@@ -50,91 +36,51 @@ public sealed class VolumePool
     /// <summary>Manages removed volumes.</summary>
     public VolumeTrash Trash { get; }
 
-    internal long Id => Directory.Pool.PoolId;
+    /// <summary>Exports and imports volumes.</summary>
+    public VolumeTransfer Transfer { get; }
 
-    internal VolumeDirectory Directory { get; }
+    internal CatalogClient Catalog { get; }
 
-    internal SnapshotDirectory SnapshotRecords { get; }
-
-    internal IVolumeMonitorClient Cluster { get; }
-
-    internal TimeProvider Time { get; }
+    internal PoolContext Context { get; }
 
     /// <summary>Opens a pool for volume operations.</summary>
     /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
-    public static Task<VolumePool> OpenAsync(CairnClient client, string pool, CancellationToken cancellationToken = default) =>
-        OpenAsync(client, pool, serverAddress: "", cancellationToken);
-
-    /// <param name="serverAddress">
-    /// The address at which this process's clients reconnect after losing their volumes, or an empty string if there is none.
-    /// </param>
-    /// <inheritdoc cref="OpenAsync(CairnClient, string, CancellationToken)"/>
-    internal static async Task<VolumePool> OpenAsync(
-        CairnClient client, string pool, string serverAddress, CancellationToken cancellationToken)
-    {
-        PoolContext context = await client.OpenPoolAsync(pool, cancellationToken).NoContext();
-        return new VolumePool(context, new VolumeMonitorClient(client, context, serverAddress), client.Time);
-    }
+    public static async Task<VolumePool> OpenAsync(CairnClient client, string pool, CancellationToken cancellationToken = default) =>
+        new(client, await client.OpenPoolAsync(pool, cancellationToken).NoContext());
 
     /// <summary>Creates a thin-provisioned volume. It uses no space until data is written.</summary>
     /// <param name="name">The name, which may contain letters, digits, '-', '_' and '.'.</param>
-    /// <param name="size">The size in bytes, rounded up to a multiple of 4 KiB.</param>
+    /// <param name="size">The size in bytes, up to 1 EiB. It is rounded up to a multiple of 4 KiB.</param>
     /// <param name="objectSize">The object size in bytes, a power of two from 64 KiB to 32 MiB. 0 selects 4 MiB.</param>
     /// <param name="cancellationToken">Cancels the wait. The volume may still be created.</param>
     /// <exception cref="VolumeExistsException">A volume with this name already exists.</exception>
     /// <exception cref="VolumeException">The name, size or object size is invalid.</exception>
-    public async Task<VolumeInfo> CreateAsync(string name, long size, int objectSize = 0, CancellationToken cancellationToken = default)
-    {
-        VolumeNames.Validate(name);
-        objectSize = objectSize == 0 ? DefaultObjectBytes : objectSize;
-        if (objectSize is < MinObjectBytes or > MaxObjectBytes || !int.IsPow2(objectSize))
-        {
-            throw new VolumeException(
-                ErrorCode.InvalidArgument, $"invalid object size {objectSize}: it must be a power of two between 64 KiB and 32 MiB");
-        }
+    public Task<VolumeInfo> CreateAsync(string name, long size, int objectSize = 0, CancellationToken cancellationToken = default) =>
+        ChangeAsync(name, new() { Create = new VolumeCreate { Size = (ulong)size, ObjectSize = (uint)objectSize } }, cancellationToken);
 
-        VolumeRecord record = new()
-        {
-            Id = VolumeNames.NewId(),
-            Name = name,
-            Size = (ulong)ValidateAndAlignSize(size),
-            ObjectSize = (uint)objectSize,
-            CreatedUnixMs = Time.GetUtcNow().ToUnixTimeMilliseconds(),
-        };
-        await Directory.AddAsync(record, cancellationToken).NoContext();
-        return StoredVolume.ToInfo(record, Name);
-    }
-
-    /// <summary>Lists all volumes, in no particular order.</summary>
-    public async IAsyncEnumerable<VolumeInfo> ListAsync(
-        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken = default)
+    /// <summary>Lists the volumes that the client may read, in no particular order.</summary>
+    public async IAsyncEnumerable<VolumeInfo> ListAsync([EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
-        await foreach (StoredVolume volume in Directory.ListAsync(cancellationToken).NoContext())
+        await foreach (VolumeDescription volume in ListAsync(trash: false, cancellationToken).NoContext())
         {
-            yield return volume.ToInfo(Name);
+            yield return VolumeInfo.From(Context, volume);
         }
     }
 
-    /// <summary>Returns a volume's metadata.</summary>
+    /// <summary>Returns a volume's metadata, including who has it open.</summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public async Task<VolumeInfo> GetAsync(string name, CancellationToken cancellationToken = default) =>
-        (await Directory.GetAsync(name, cancellationToken).NoContext()).ToInfo(Name);
+    public Task<VolumeInfo> GetAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
+        ChangeAsync(volume, new() { Describe = new VolumeDescribe() }, cancellationToken);
 
-    /// <inheritdoc cref="GetAsync"/>
-    internal async Task<VolumeInfo> GetByIdAsync(string id, CancellationToken cancellationToken) =>
-        (await Directory.ReadAsync([id], cancellationToken).NoContext()).GetValueOrDefault(id)?.ToInfo(Name)
-        ?? throw new VolumeNotFoundException($"volume {id} no longer exists in pool '{Name}'");
-
-    /// <summary>
-    /// Describes the owner of a volume's exclusive lock, such as "client.host1 on host1". Returns an empty string if no other process owns
-    /// it.
-    /// </summary>
-    public string GetLockOwner(VolumeInfo volume) => Cluster.GetLockProvider(volume.Id).OtherOwner ?? "";
+    /// <summary>Returns the processes that own a volume's exclusive lock, according to the client's map. They may have died.</summary>
+    public IReadOnlyList<NamespaceLockOwner> GetLockOwners(VolumeInfo volume) =>
+        ObjectNames.GetContext(Context, volume.Id).GetLock().Owners;
 
     /// <summary>Opens a volume. The exclusive lock is acquired, if necessary from another process, only on the first write.</summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public Task<Volume> OpenAsync(string name, bool readOnly = false, CancellationToken cancellationToken = default) =>
-        OpenAsync(name, readOnly, isShared: false, cancellationToken);
+    /// <exception cref="VolumeException">An import or a restore of the volume is unfinished.</exception>
+    public Task<Volume> OpenAsync(VolumeReference volume, bool readOnly = false, CancellationToken cancellationToken = default) =>
+        OpenAsync(volume, "", readOnly ? VolumeMode.Read : VolumeMode.Write, new VolumeOpen(), cancellationToken);
 
     /// <summary>
     /// Opens a volume for writing concurrently with other processes that open it this way, as a cluster file system does. They see each
@@ -142,211 +88,179 @@ public sealed class VolumePool
     /// and an exclusive writer takes it over from all shared writers.
     /// </summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public Task<Volume> OpenSharedAsync(string name, CancellationToken cancellationToken = default) =>
-        OpenAsync(name, readOnly: false, isShared: true, cancellationToken);
-
-    internal async Task<Volume> OpenAsync(string name, bool readOnly, bool isShared, CancellationToken cancellationToken)
-    {
-        StoredVolume stored = await Directory.GetAsync(name, cancellationToken).NoContext();
-        stored.EnsureUsable();
-        string id = stored.Record.Id;
-        ParentLayer? parent = await Clones.OpenParentAsync(
-            stored.Record, stored.Record.Parent?.Size ?? 0, cancellationToken).NoContext();
-        if (parent is not null && isShared)
-        {
-            throw new VolumeException(
-                ErrorCode.InvalidArgument,
-                $"cannot share volume '{name}' because it is a cloned volume; flatten it first with 'cairn volume flatten {Name}/{name}'");
-        }
-
-        Volume? volume = null;
-        volume = new Volume(
-            stored.ToInfo(Name),
-            VolumeNames.GetDataContext(Directory.Pool, id),
-            new ValidatingLockProvider(
-                Cluster.GetLockProvider(id, isShared), () => GetReopenReasonAsync(stored.Record, parent), () => volume!.MarkLockLost()),
-            Time,
-            readOnly,
-            _openVolumes.Remove,
-            isShared)
-        {
-            Parent = parent,
-            OpenParentAt = stored.Record.Parent is null ? null : (snapshot, ct) => Clones.OpenParentAtSnapshotAsync(id, snapshot, ct),
-            Flattener = parent is null ? null : new Flattener(Time, ct => Clones.DetachParentAsync(volume!, ct)),
-        };
-        _openVolumes.Add(volume);
-        return volume;
-    }
+    public Task<Volume> OpenSharedAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
+        OpenAsync(volume, "", VolumeMode.Write | VolumeMode.Shared, new VolumeOpen(), cancellationToken);
 
     /// <summary>Renames a volume. Processes that have it open are not interrupted.</summary>
     /// <exception cref="VolumeExistsException">A volume with the new name already exists.</exception>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public Task RenameAsync(string name, string newName, CancellationToken cancellationToken = default)
-    {
-        VolumeNames.Validate(newName);
-        return Directory.RenameAsync(name, newName, cancellationToken);
-    }
+    public Task<VolumeInfo> RenameAsync(VolumeReference volume, string newName, CancellationToken cancellationToken = default) =>
+        ChangeAsync(volume, new() { Update = new VolumeUpdate { Name = newName } }, cancellationToken);
 
-    /// <summary>Sets a volume's I/O rate limits. The process that serves the volume applies them within a second or two.</summary>
-    public async Task<VolumeInfo> SetLimitsAsync(string name, VolumeLimits limits, CancellationToken cancellationToken = default)
+    /// <summary>Changes a volume's limits, lock mode or labels. The process that serves the volume applies them within seconds.</summary>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
+    public Task<VolumeInfo> UpdateAsync(VolumeReference volume, VolumeSettings settings, CancellationToken cancellationToken = default)
     {
-        ArgumentOutOfRangeException.ThrowIfNegative(limits.OperationsPerSecond);
-        ArgumentOutOfRangeException.ThrowIfNegative(limits.BytesPerSecond);
-        VolumeRecord changed = await Directory.UpdateAsync(
-            name,
-            record =>
-            {
-                record.OperationsPerSecond = (ulong)limits.OperationsPerSecond;
-                record.BytesPerSecond = (ulong)limits.BytesPerSecond;
-            },
-            cancellationToken).NoContext();
-        return StoredVolume.ToInfo(changed, Name);
+        VolumeUpdate update = new();
+        update.Labels.AddRange(settings.Labels?.Select(static l => new Maps.Wire.Option { Name = l.Key, Value = l.Value }) ?? []);
+        if (settings.OperationsPerSecond is { } operations)
+        {
+            update.OperationsPerSecond = (ulong)operations;
+        }
+
+        if (settings.BytesPerSecond is { } bytes)
+        {
+            update.BytesPerSecond = (ulong)bytes;
+        }
+
+        if (settings.HasStrictLock is { } isStrict)
+        {
+            update.StrictLock = isStrict;
+        }
+
+        return ChangeAsync(volume, new() { Update = update }, cancellationToken);
     }
 
     /// <summary>Resizes a volume. Processes that have it open can use the added space immediately.</summary>
-    /// <param name="name">The volume's name.</param>
+    /// <param name="volume">The volume.</param>
     /// <param name="size">The new size in bytes, rounded up to a multiple of 4 KiB.</param>
-    /// <param name="allowShrink">
-    /// Whether the volume may shrink, which discards the data beyond the new end. The volume must not be in use in that case.
-    /// </param>
-    /// <param name="cancellationToken">Cancels the wait. A volume that was being shrunk may already be smaller.</param>
-    /// <exception cref="VolumeException">The volume would shrink, and shrinking was not allowed.</exception>
+    /// <param name="allowShrink">Whether the volume may shrink, which discards the data beyond the new end.</param>
+    /// <param name="force">Whether to shrink it even if it is open.</param>
+    /// <param name="cancellationToken">Interrupts a shrink, which the next resize completes.</param>
+    /// <exception cref="VolumeException">The volume would shrink, and that was not allowed or it is open.</exception>
     public async Task<VolumeInfo> ResizeAsync(
-        string name, long size, bool allowShrink = false, CancellationToken cancellationToken = default)
+        VolumeReference volume, long size, bool allowShrink = false, bool force = false, CancellationToken cancellationToken = default)
     {
-        size = ValidateAndAlignSize(size);
-        VolumeRecord current = (await Directory.GetAsync(name, cancellationToken).NoContext()).Record;
-        if (size < (long)current.Size && !allowShrink)
+        VolumeInfo current = await GetAsync(volume, cancellationToken).NoContext();
+        bool shrinks = allowShrink && size <= current.Size - BlockBytes;
+        bool isUnfinished = current.DataEnd > current.Size || current.Operation == VolumeOperation.Shrink;
+        if (shrinks || (isUnfinished && size > current.Size - BlockBytes))
         {
-            throw new VolumeException(
-                ErrorCode.ConfirmationRequired,
-                $"cannot shrink volume '{name}' from {current.Size} bytes: data beyond byte {size} would be lost; "
-                + "use --allow-shrink to proceed");
+            // The data beyond the end would otherwise reappear when the volume grows.
+            VolumeBeginJob shrink = new() { Kind = VolumeJobKind.Shrink, Size = shrinks ? (ulong)size : VolumeNames.MaxSize };
+            RunningJob job = await BeginJobAsync(current, new() { BeginJob = shrink, Force = force }, cancellationToken).NoContext();
+            await using (job.NoContext())
+            {
+                current = ToInfo(await job.FinishAsync(cancellationToken).NoContext());
+            }
         }
 
-        if (size < (long)current.Size || current.PreviousSize > 0)
-        {
-            await ShrinkAsync(name, Math.Min(size, (long)current.Size), cancellationToken).NoContext();
-        }
-
-        VolumeRecord changed = await UpdateSizeAsync(
-            name, record => record.Size = Math.Max(record.Size, (ulong)size), cancellationToken).NoContext();
-        return StoredVolume.ToInfo(changed, Name);
+        return shrinks && current.Size >= size
+            ? current
+            : await ChangeAsync(current, new() { Update = new VolumeUpdate { Size = (ulong)size } }, cancellationToken).NoContext();
     }
 
     /// <summary>
     /// Moves a volume to the trash. This is fast regardless of its size. The cluster removes the data automatically when the retention
     /// period expires.
     /// </summary>
-    /// <param name="name">The volume's name.</param>
+    /// <param name="volume">The volume.</param>
     /// <param name="retention">
     /// How long the volume can be restored, by the cluster's clock. Zero removes it permanently, and null selects
     /// <see cref="VolumeTrash.DefaultRetention"/>.
     /// </param>
+    /// <param name="force">Whether to remove it even if it is open.</param>
     /// <param name="cancellationToken">Cancels the wait. The volume may still be removed.</param>
-    /// <exception cref="VolumeException">Another client is writing to the volume.</exception>
-    public Task RemoveAsync(string name, TimeSpan? retention = null, CancellationToken cancellationToken = default) =>
-        Trash.AddAsync(name, retention, cancellationToken);
+    /// <exception cref="VolumeException">The volume or one of its snapshots is open, or clones depend on it.</exception>
+    public Task RemoveAsync(
+        VolumeReference volume, TimeSpan? retention = null, bool force = false, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(retention ??= VolumeTrash.DefaultRetention, TimeSpan.Zero, nameof(retention));
+        VolumeRemove remove = new() { RetentionMs = (ulong)retention.Value.TotalMilliseconds };
+        VolumeCommand command = new() { Remove = remove, Force = force };
+        return force ? SendFenceAsync(volume, command, cancellationToken) : SendAsync(volume, command, cancellationToken);
+    }
 
     /// <summary>
-    /// Breaks a volume's exclusive lock, so that no further write from its owner is applied and the next writer can acquire it. If the
-    /// volume is not locked, clients that previously had it may resume writing, even though they may be unaware of what others have written
-    /// since.
+    /// Breaks a volume's exclusive lock, so that no further write from its owner is applied. If the volume is not locked, clients that
+    /// previously had it may resume writing, even though they may be unaware of what others have written since.
     /// </summary>
-    public async Task ReleaseAsync(string name, CancellationToken cancellationToken = default) =>
-        await Cluster.BreakLockAsync(
-            (await Directory.GetAsync(name, cancellationToken).NoContext()).Record.Id, cancellationToken).NoContext();
+    /// <remarks>It returns when every PG rejects the owner.</remarks>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
+    public Task BreakLockAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
+        SendFenceAsync(volume, new() { BreakLock = new VolumeBreakLock() }, cancellationToken);
 
-    /// <summary>Refreshes the open volumes immediately. Otherwise they pick up changes within a second.</summary>
-    internal Task RefreshOpenVolumesAsync() => _openVolumes.RefreshAsync(CancellationToken.None);
-
-    /// <summary>Updates a volume's size in its record. Existing snapshots keep their sizes.</summary>
-    internal async Task<VolumeRecord> UpdateSizeAsync(string name, Action<VolumeRecord> change, CancellationToken cancellationToken)
+    /// <summary>Invalidates every handle that one host has on a volume, and leaves those of other hosts alone.</summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="host">The host name, or an entity name such as "client.host1". The host can open the volume again.</param>
+    /// <param name="cancellationToken">Cancels the wait. The host may still be fenced.</param>
+    /// <returns>The number of handles that were known to be open. Those of a suspended process are invalidated too.</returns>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
+    public async Task<int> FenceAsync(VolumeReference volume, string host, CancellationToken cancellationToken = default)
     {
-        await Directory.Pool.RefreshMapAsync(cancellationToken).NoContext();
-        return await Directory.UpdateAsync(
-            name,
-            record => SizeHistory.Update(record, GetSnapshotIds(record.Id), r =>
-            {
-                change(r);
-                if (r.Parent is { } parent)
-                {
-                    parent.Size = Math.Min(parent.Size, r.Size); // Parent data that is cut off does not reappear when the volume grows.
-                }
-            }),
-            cancellationToken).NoContext();
+        ArgumentException.ThrowIfNullOrEmpty(host);
+        VolumeCommand fence = new() { BreakLock = new VolumeBreakLock { Host = host } };
+        return (int)(await SendFenceAsync(volume, fence, cancellationToken).NoContext()).Evicted;
     }
 
-    internal PoolContext GetDataContext(StoredVolume volume) => VolumeNames.GetDataContext(Directory.Pool, volume.Record.Id);
-
-    /// <summary>Returns the IDs of a volume's snapshots in ascending order, according to this client's map.</summary>
-    internal ulong[] GetSnapshotIds(string id) =>
-        [.. VolumeNames.GetDataContext(Directory.Pool, id).GetSnapshots().Select(static s => (ulong)s.Id)];
-
-    internal VolumePool OpenPoolById(long pool) => pool != Id && Directory.Pool.OpenPool(pool) is var other
-        ? new VolumePool(other, Cluster.WithPool(other), Time)
-        : this;
-
-    /// <summary>
-    /// Shrinks a volume and removes the data beyond the new end, which would otherwise reappear when the volume grows again.
-    /// </summary>
-    private async Task ShrinkAsync(string name, long size, CancellationToken cancellationToken)
+    /// <param name="snapshot">The snapshot's name or ID, or an empty string for the live volume.</param>
+    internal Task<Volume> OpenAsync(
+        VolumeReference volume, string snapshot, VolumeMode mode, VolumeOpen open, CancellationToken cancellationToken)
     {
-        StoredVolume stored = await Directory.GetAsync(name, cancellationToken).NoContext();
-        stored.EnsureUsable();
-        RequireNotInUse(name, stored.Record.Id, "shrunk");
-        await using Volume volume = new(
-            stored.ToInfo(Name), GetDataContext(stored), Cluster.GetLockProvider(stored.Record.Id), Time, isReadOnly: false,
-            static _ => { });
-        await volume.AcquireLockAsync(_ => DescribeLockConflict(name, stored.Record.Id, "shrunk")).NoContext();
-        VolumeRecord shrunk = await UpdateSizeAsync(
-            name,
-            record =>
-            {
-                record.PreviousSize = Math.Max(record.PreviousSize, record.Size);
-                record.Size = (ulong)size;
-            },
-            cancellationToken).NoContext();
-        volume.Update(StoredVolume.ToInfo(shrunk, Name));
-        // No parent data is visible in that range any more.
-        await volume.TrimBeyondEndAsync((long)shrunk.PreviousSize).NoContext();
-        await UpdateSizeAsync(name, static record => record.PreviousSize = 0, cancellationToken).NoContext();
+        open.Writable = mode.HasFlag(VolumeMode.Write);
+        return OpenAsync(new VolumeCommand { Volumes = { GetTarget(volume) }, Snapshot = snapshot, Open = open }, mode, cancellationToken);
     }
 
-    /// <param name="parent">The parent as it was opened with that record.</param>
-    /// <returns>The reason why a process that opened the volume with this record must not start writing to it, or null if it may.</returns>
-    private async Task<string?> GetReopenReasonAsync(VolumeRecord opened, ParentLayer? parent)
+    /// <param name="command">A command that opens a handle.</param>
+    internal async Task<Volume> OpenAsync(VolumeCommand command, VolumeMode mode, CancellationToken cancellationToken) =>
+        await Volume.OpenAsync(Context, (await Catalog.OpenAsync(command, cancellationToken).NoContext()).Handle, mode).NoContext();
+
+    internal Task<RunningJob> BeginJobAsync(VolumeReference volume, VolumeCommand command, CancellationToken cancellationToken)
     {
-        VolumeRecord? current = (await Directory.FindAsync(opened.Id, CancellationToken.None).NoContext())?.Record;
-        if (current is not null && GetActiveParent(current) is null && current.RestoreCount == opened.RestoreCount)
+        command.Volumes.Insert(0, GetTarget(volume));
+        return RunningJob.BeginAsync(this, command, cancellationToken);
+    }
+
+    /// <exception cref="PoolNotFoundException">The pool has been removed, and another may have its ID.</exception>
+    internal VolumeTarget GetTarget(VolumeReference volume) =>
+        Context.PoolExists ? volume.ToTarget(Context.PoolId) : throw new PoolNotFoundException($"pool '{Name}' no longer exists");
+
+    /// <summary>Sends a command with this volume as its first target.</summary>
+    internal async Task<VolumeReply> SendAsync(VolumeReference volume, VolumeCommand command, CancellationToken cancellationToken)
+    {
+        command.Volumes.Insert(0, GetTarget(volume));
+        return await Catalog.SendAsync(command, cancellationToken).NoContext();
+    }
+
+    /// <summary>Sends a command, and returns the volume as it is afterward.</summary>
+    internal async Task<VolumeInfo> ChangeAsync(VolumeReference volume, VolumeCommand command, CancellationToken cancellationToken) =>
+        ToInfo(await SendAsync(volume, command, cancellationToken).NoContext());
+
+    internal VolumeInfo ToInfo(VolumeReply reply) => VolumeInfo.From(Context, GetDescription(reply));
+
+    internal static VolumeDescription GetDescription(VolumeReply reply) =>
+        reply.Volumes.FirstOrDefault() ?? throw new VolumeNotFoundException("the command succeeded, but the volume has since been removed");
+
+    internal async IAsyncEnumerable<VolumeDescription> ListAsync(bool trash, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        VolumeReply page = new();
+        do
         {
-            parent?.Detach(); // It was flattened, for example by the previous host of a virtual machine that migrated during the flatten.
+            VolumeCommand list = new() { List = new VolumeList { AfterId = page.NextId, Trash = trash } };
+            page = await SendAsync(default, list, cancellationToken).NoContext();
+            foreach (VolumeDescription volume in page.Volumes)
+            {
+                yield return volume;
+            }
         }
-
-        return current is null ? null // It was removed, and the map determines what is still allowed.
-            : current.RestoringSnapshot > 0 || current.RestoreCount != opened.RestoreCount
-                ? $"volume '{current.Name}' was restored to a snapshot after this process opened it; reopen the volume"
-            : GetActiveParent(current) is { } activeParent && !activeParent.Equals(GetActiveParent(opened))
-                ? $"the parent overlap of volume '{current.Name}' was reduced after this process opened it; reopen the volume"
-            : null;
-
-        static VolumeParent? GetActiveParent(VolumeRecord record) => record.Parent is { Size: > 0 } parent ? parent : null;
+        while (page.NextId.Length > 0);
     }
 
-    internal void RequireNotInUse(string name, string id, string action)
+    /// <summary>Sends a command that fences handles, and waits until every PG enforces that. A PG that is down delays this.</summary>
+    private async Task<VolumeReply> SendFenceAsync(VolumeReference volume, VolumeCommand command, CancellationToken cancellationToken)
     {
-        if (DescribeLockConflict(name, id, action) is { } reason)
+        VolumeReply reply = await SendAsync(volume, command, cancellationToken).NoContext();
+        while (true)
         {
-            throw new VolumeException(ErrorCode.VolumeInUse, reason);
+            try
+            {
+                await ObjectNames.GetContext(Context, reply.Id).FindObjectsAsync([], cancellationToken).NoContext();
+                return reply;
+            }
+            catch (FencedException)
+            {
+                // A later change has fenced the query itself.
+            }
         }
     }
-
-    /// <returns>The error message, or null if no other process is writing to the volume.</returns>
-    internal string? DescribeLockConflict(string name, string id, string action) => Cluster.GetLockProvider(id).OtherOwner is { } other
-        ? $"volume '{name}' cannot be {action} because it is in use by {other}; run 'cairn volume break-lock' to break the lock"
-        : null;
-
-    private static long ValidateAndAlignSize(long size) => size is > 0 and <= MaxSize
-        ? (size + BlockBytes - 1) & -BlockBytes
-        : throw new VolumeException(ErrorCode.InvalidArgument, $"invalid volume size {size}: it must be between 1 byte and 1 EiB");
 }

@@ -1,6 +1,5 @@
-using Cairn.Client;
-using Cairn.Volumes.Directory;
-using Cairn.Volumes.Snapshots;
+using Cairn.Maps.Volumes;
+using Cairn.Volumes.Extents;
 
 namespace Cairn.Volumes;
 
@@ -14,54 +13,35 @@ public sealed partial class VolumeSnapshots
     /// Calculates how much data each snapshot of a volume references exclusively: the data written since the previous snapshot and
     /// overwritten before the next. The cost is proportional to the amount of change.
     /// </summary>
-    /// <param name="volume">The volume's name.</param>
+    /// <param name="volume">The volume.</param>
     /// <param name="cancellationToken">A token that cancels the operation.</param>
     /// <returns>The usage of all snapshots, oldest first.</returns>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public async Task<IReadOnlyList<SnapshotUsage>> GetUsageAsync(string volume, CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<SnapshotUsage>> GetUsageAsync(VolumeReference volume, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
-        IReadOnlyList<VolumeSnapshot> snapshots = await ListAsync(volume, cancellationToken).NoContext();
-        SnapshotUsage[] usage = new SnapshotUsage[snapshots.Count];
-        await Parallel.ForAsync(
-            0,
-            usage.Length,
-            new ParallelOptions { MaxDegreeOfParallelism = SnapshotConcurrency, CancellationToken = cancellationToken },
-            async (i, ct) =>
-            {
-                await using Volume current = OpenAt(snapshots[i]);
-                await using Volume next = OpenAt(i + 1 < snapshots.Count ? snapshots[i + 1] : null);
-                long? before = i > 0 ? snapshots[i - 1].Id : null;
-                usage[i] = new SnapshotUsage(
-                    snapshots[i], await SumExclusiveBytesAsync(current, next, snapshots[i].Id, before, ct).NoContext());
-            }).NoContext();
-        return usage;
+        VolumeDescription found = await DescribeAsync(volume, cancellationToken).NoContext();
+        long[] bytes = new long[found.Snapshots.Count];
+        await Concurrency.ForEachAsync(Enumerable.Range(0, bytes.Length), SnapshotConcurrency, SumAsync, cancellationToken).NoContext();
+        return [.. found.Snapshots.Select((s, i) => new SnapshotUsage(ToSnapshot(_pool, found, s), bytes[i]))];
 
-        Volume OpenAt(VolumeSnapshot? snapshot)
+        VolumeDiffCalculator OpenAt(int i) =>
+            Volume.CreateUnregistered(_pool, found.Record, i < bytes.Length ? found.Snapshots[i].Id : 0).Changes;
+
+        async Task SumAsync(int i)
         {
-            PoolContext data = snapshot is null ? _pool.GetDataContext(stored) : _pool.GetDataContext(stored).AtSnapshot(snapshot.Id);
-            return new Volume(
-                snapshot?.Volume ?? stored.ToInfo(_pool.Name), data, new ReadOnlyLockProvider(data), _pool.Time,
-                isReadOnly: true, static _ => { });
-        }
-    }
+            (VolumeDiffCalculator current, VolumeDiffCalculator next, long id) = (OpenAt(i), OpenAt(i + 1), (long)found.Snapshots[i].Id);
+            long[] changed = await next.ListOwnChangedObjectsAsync(id, cancellationToken).NoContext();
+            await Concurrency.ForEachAsync(changed, MapConcurrency, AddObjectAsync, cancellationToken).NoContext();
 
-    private static async Task<long> SumExclusiveBytesAsync(
-        Volume current, Volume next, long id, long? before, CancellationToken cancellationToken)
-    {
-        long exclusiveBytes = 0;
-        await Parallel.ForEachAsync(
-            await next.Changes.ListChangedObjectsAsync(id, cancellationToken).NoContext(),
-            new ParallelOptions { MaxDegreeOfParallelism = MapConcurrency, CancellationToken = cancellationToken },
-            async (number, _) =>
+            async Task AddObjectAsync(long number)
             {
-                RangeSet data = await current.Changes.GetAllocatedRangesAsync(number).NoContext();
-                data = data.IsEmpty ? data : data.Intersect(await next.Changes.GetChangedRangesAsync(number, id).NoContext());
-                data = data.IsEmpty || before is not { } since
+                RangeSet data = await current.GetAllocatedRangesAsync(number).NoContext();
+                data = data.IsEmpty ? data : data.Intersect(await next.GetChangedRangesAsync(number, id).NoContext());
+                data = data.IsEmpty || i == 0
                     ? data
-                    : data.Intersect(await current.Changes.GetChangedRangesAsync(number, since).NoContext());
-                Interlocked.Add(ref exclusiveBytes, data.Length);
-            }).NoContext();
-        return exclusiveBytes;
+                    : data.Intersect(await current.GetChangedRangesAsync(number, (long)found.Snapshots[i - 1].Id).NoContext());
+                Interlocked.Add(ref bytes[i], data.Length);
+            }
+        }
     }
 }

@@ -1,9 +1,9 @@
 using System.Globalization;
 using Cairn.Client;
+using Cairn.Maps.Snapshots;
+using Cairn.Maps.Volumes;
 using Cairn.Messaging;
-using Cairn.Volumes.Directory;
-using Cairn.Volumes.Format;
-using Cairn.Volumes.Snapshots;
+using Cairn.Volumes.Catalog;
 
 namespace Cairn.Volumes;
 
@@ -11,8 +11,6 @@ namespace Cairn.Volumes;
 /// <remarks>Methods accept either the name or the ID of a snapshot.</remarks>
 public sealed partial class VolumeSnapshots
 {
-    private const int RemoveConcurrency = 32;
-
     private static readonly TimeSpan PropagationTimeout = TimeSpan.FromSeconds(5);
 
     private readonly VolumePool _pool;
@@ -23,7 +21,7 @@ public sealed partial class VolumeSnapshots
     /// Creates a crash-consistent group snapshot of several volumes. If several hosts are writing to them, their writes pause for a few
     /// milliseconds.
     /// </summary>
-    /// <param name="volumes">Up to 1,000 volumes, each given by its pool and name. All pools must belong to the same client.</param>
+    /// <param name="volumes">Up to 1,000 volumes with their pools. All pools must belong to the same client.</param>
     /// <param name="name">
     /// The name of the snapshots, which may contain letters, digits, '-', '_', '.', '+' and ':'. If null, they have only an ID.
     /// </param>
@@ -35,299 +33,215 @@ public sealed partial class VolumeSnapshots
     /// <exception cref="VolumeNotFoundException">A volume does not exist. No snapshot was created.</exception>
     /// <exception cref="VolumeExistsException">A volume already has a snapshot with this name.</exception>
     public static async Task<IReadOnlyList<VolumeSnapshot>> CreateGroupAsync(
-        IReadOnlyList<(VolumePool Pool, string Volume)> volumes, string? name = null, CancellationToken cancellationToken = default)
+        IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes, string? name = null,
+        CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfZero(volumes.Count);
-        if (name is not null)
+        if (name is not null && VolumeNames.ValidateSnapshot(name) is { } error)
         {
-            VolumeNames.ValidateSnapshot(name);
+            throw new VolumeException(ErrorCode.InvalidName, error);
         }
 
-        List<(VolumePool Pool, StoredVolume Volume)> all = [];
-        foreach ((VolumePool pool, string volume) in volumes.Distinct())
+        OpenHandle handle =
+            await CreateTemporaryAsync(volumes, new VolumeSnapshotCreate { Name = name ?? "" }, cancellationToken).NoContext();
+        VolumeCommand commit = handle.CreateCommand();
+        commit.SnapshotCommit = new VolumeSnapshotCommit { Name = name ?? "" };
+        VolumeReply reply;
+        try
         {
-            StoredVolume stored = await pool.Directory.GetAsync(volume, cancellationToken).NoContext();
-            if (stored.Record.RestoringSnapshot > 0 && name?.StartsWith(BeforeRestorePrefix, StringComparison.Ordinal) != true)
-            {
-                throw new VolumeException(
-                    ErrorCode.VolumeRestoring,
-                    $"cannot create a snapshot of volume '{volume}': it is being restored, "
-                    + "and its data is inconsistent until the restore completes");
-            }
-
-            await pool.Snapshots.RequireUnusedNameAsync(stored, name, cancellationToken).NoContext();
-            all.Add((pool, stored));
+            reply = await handle.Catalog.SendAsync(commit, cancellationToken).NoContext();
+            handle.Catalog.Forget(handle.Number);
+        }
+        catch
+        {
+            await handle.CloseAsync().NoContext();
+            throw;
         }
 
-        SnapshotInfo created = await all[0].Pool.Directory.Pool.CreateSnapshotAsync(
-            [.. all.Select(static v => v.Pool.GetDataContext(v.Volume))], cancellationToken).NoContext();
-        await Task.WhenAll(
-            all.DistinctBy(static v => v.Pool.Id).Select(v => v.Pool.Snapshots.WaitForPrimariesAsync(v.Volume, cancellationToken)))
-            .NoContext();
-        foreach ((VolumePool pool, StoredVolume volume) in all)
-        {
-            if (name is not null
-                && !await pool.SnapshotRecords.TrySetNameAsync(
-                    volume.Record.Id, (ulong)created.Id, name, cancellationToken).NoContext())
-            {
-                throw new VolumeExistsException(
-                    $"another client concurrently created snapshot '{name}' of volume '{volume.Record.Name}'; "
-                    + $"this snapshot was created without a name and has ID {created.Id}",
-                    ErrorCode.SnapshotExists);
-            }
-        }
-
-        return [.. all.Select(v => v.Pool.Snapshots.ToVolumeSnapshot(v.Volume, created, new SnapshotRecord { Name = name ?? "" }))];
+        return reply.Volumes.Count == commit.Volumes.Count && reply.Volumes.All(static v => v.Snapshots.Count == 1)
+            ? [.. reply.Volumes.Select(v => ToSnapshot(volumes.First(p => p.Pool.Context.PoolId == v.Pool).Pool, v, v.Snapshots[0]))]
+            : throw new VolumeNotFoundException("the snapshot was created, but has already been removed", ErrorCode.SnapshotNotFound);
     }
 
     /// <summary>Creates a snapshot of a volume.</summary>
     /// <inheritdoc cref="CreateGroupAsync" path="/exception"/>
     public async Task<VolumeSnapshot> CreateAsync(
-        string volume, string? name = null, CancellationToken cancellationToken = default) =>
+        VolumeReference volume, string? name = null, CancellationToken cancellationToken = default) =>
         (await CreateGroupAsync([(_pool, volume)], name, cancellationToken).NoContext())[0];
 
     /// <summary>Lists the snapshots of a volume, oldest first.</summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public async Task<IReadOnlyList<VolumeSnapshot>> ListAsync(string volume, CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<VolumeSnapshot>> ListAsync(VolumeReference volume, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
-        await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).NoContext();
-        IReadOnlyDictionary<ulong, SnapshotRecord> records = await _pool.SnapshotRecords.ListAsync(
-            stored.Record.Id, cancellationToken).NoContext();
-        return [.. _pool.GetDataContext(stored).GetSnapshots().Select(
-            s => ToVolumeSnapshot(stored, s, records.GetValueOrDefault((ulong)s.Id)))];
+        VolumeDescription found = await DescribeAsync(volume, cancellationToken).NoContext();
+        return [.. found.Snapshots.Select(s => ToSnapshot(_pool, found, s))];
     }
 
     /// <summary>Finds a snapshot of a volume.</summary>
     /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
-    public async Task<VolumeSnapshot> GetAsync(string volume, string snapshot, CancellationToken cancellationToken = default) =>
-        await FindAsync(
-            await _pool.Directory.GetAsync(volume, cancellationToken).NoContext(),
-            snapshot, cancellationToken).NoContext();
-
-    /// <summary>Opens a snapshot of a volume for reading.</summary>
-    /// <inheritdoc cref="GetAsync" path="/exception"/>
-    public async Task<Volume> OpenAsync(string volume, string snapshot, CancellationToken cancellationToken = default)
+    public async Task<VolumeSnapshot> GetAsync(VolumeReference volume, string snapshot, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
-        VolumeSnapshot found = await FindAsync(stored, snapshot, cancellationToken).NoContext();
-        return await OpenAtSnapshotAsync(stored, found, cancellationToken).NoContext();
+        VolumeDescription found = await DescribeAsync(volume, cancellationToken).NoContext();
+        _ = ulong.TryParse(snapshot, NumberStyles.None, CultureInfo.InvariantCulture, out ulong id);
+        return ToSnapshot(_pool, found, found.Snapshots.FirstOrDefault(s => s.Id == id || (s.Name == snapshot && snapshot.Length > 0))
+            ?? throw new VolumeNotFoundException($"volume '{found.Record.Name}' has no snapshot '{snapshot}'", ErrorCode.SnapshotNotFound));
     }
 
-    /// <summary>Removes snapshots. It returns immediately, and the cluster trims the unreferenced data in the background.</summary>
-    /// <param name="volume">The volume's name.</param>
-    /// <param name="snapshots">The snapshots to remove. If one cannot be removed, none is.</param>
-    /// <param name="cancellationToken">Cancels the wait. The snapshots may still be removed.</param>
-    /// <exception cref="VolumeException">Cloned volumes depend on one of the snapshots.</exception>
-    /// <exception cref="VolumeNotFoundException">The volume or one of the snapshots does not exist.</exception>
-    public async Task RemoveAsync(
-        string volume, IReadOnlyCollection<string> snapshots, CancellationToken cancellationToken = default)
+    /// <summary>Finds the newest snapshot of a volume that was created at or before a given time.</summary>
+    /// <exception cref="VolumeNotFoundException">No snapshot is that old.</exception>
+    public async Task<VolumeSnapshot> FindAsync(VolumeReference volume, DateTimeOffset at, CancellationToken cancellationToken = default)
     {
-        StoredVolume stored = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
-        List<VolumeSnapshot> all = [];
-        foreach (string snapshot in snapshots)
-        {
-            all.Add(await FindAsync(stored, snapshot, cancellationToken).NoContext());
-        }
+        IReadOnlyList<VolumeSnapshot> all = await ListAsync(volume, cancellationToken).NoContext();
+        return all.LastOrDefault(s => s.Created <= at) ?? throw new VolumeNotFoundException(
+            $"volume '{volume}' has no snapshot taken at or before {at.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}"
+                + (all.Count > 0 ? $"; the oldest was created at {all[0].Created.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}" : ""),
+            ErrorCode.SnapshotNotFound);
+    }
 
-        List<SnapshotRecord> markedRecords = [];
-        bool isSent = false;
-        try
-        {
-            // Once they are marked, nothing new can depend on them.
-            await Parallel.ForEachAsync(
-                all,
-                new ParallelOptions { MaxDegreeOfParallelism = RemoveConcurrency, CancellationToken = cancellationToken },
-                async (snapshot, _) =>
-                {
-                    // This must not be canceled when another snapshot cannot be removed, or it would be unknown whether this one is marked.
-                    SnapshotRecord marked = await MarkRemovingAsync(stored, snapshot, cancellationToken).NoContext();
-                    lock (markedRecords)
-                    {
-                        markedRecords.Add(marked);
-                    }
-                }).NoContext();
-            StoredVolume current = await _pool.Directory.GetAsync(volume, cancellationToken).NoContext();
-            if (current.Record.RestoringSnapshot > 0 && all.Any(s => (ulong)s.Id == current.Record.RestoringSnapshot))
-            {
-                throw new VolumeException(
-                    ErrorCode.VolumeRestoring, $"volume '{volume}' is being restored to snapshot {current.Record.RestoringSnapshot}");
-            }
-
-            isSent = true;
-            await _pool.GetDataContext(stored).RemoveSnapshotsAsync(all.Select(static s => s.Id), cancellationToken).NoContext();
-        }
-        catch (Exception e) when (!isSent || e is CairnException { IsTransient: false })
-        {
-            // If there was no reply, the snapshots may still be removed, so they stay marked. Retrying the removal completes it.
-            await UnmarkRemovingAsync(stored, markedRecords).NoContext();
-            throw;
-        }
-
-        await _pool.SnapshotRecords.RemoveRecordsAsync(stored.Record.Id, markedRecords, cancellationToken).NoContext();
+    /// <summary>Opens a snapshot of a volume for reading. It cannot be removed while it is open, except by force.</summary>
+    /// <inheritdoc cref="GetAsync" path="/exception"/>
+    public Task<Volume> OpenAsync(VolumeReference volume, string snapshot, CancellationToken cancellationToken = default)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(snapshot);
+        return _pool.OpenAsync(volume, snapshot, VolumeMode.Read, new VolumeOpen(), cancellationToken);
     }
 
     /// <summary>
-    /// Returns the schedule by which the monitors create and remove snapshots of a volume. No client needs to be running for that.
+    /// Opens the content that a volume has at this instant, through a snapshot that is not listed. The snapshot is removed when the result
+    /// is disposed, or within a minute of this process's death.
     /// </summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public async Task<IReadOnlyList<SnapshotRule>> GetRulesAsync(string volume, CancellationToken cancellationToken = default) =>
-        _pool.GetDataContext(await _pool.Directory.GetAsync(volume, cancellationToken).NoContext()).GetSnapshotRules();
+    public async Task<Volume> OpenTemporaryAsync(VolumeReference volume, CancellationToken cancellationToken = default)
+    {
+        OpenHandle handle =
+            await CreateTemporaryAsync([(_pool, volume)], new VolumeSnapshotCreate { ReadOnly = true }, cancellationToken).NoContext();
+        return await Volume.OpenAsync(_pool.Context, handle, VolumeMode.Read).NoContext();
+    }
 
-    /// <inheritdoc cref="PoolContext.SetSnapshotRulesAsync"/>
-    /// <param name="volume">The volume's name.</param>
+    /// <summary>Removes snapshots. It returns immediately, and the cluster trims the unreferenced data in the background.</summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="snapshots">Up to 10,000 snapshots. If one cannot be removed, none is.</param>
+    /// <param name="force">Whether to remove them even if they are open.</param>
+    /// <param name="cancellationToken">Cancels the wait. The snapshots may still be removed.</param>
+    /// <exception cref="VolumeException">One of the snapshots is open, or cloned volumes depend on it.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume or one of the snapshots does not exist.</exception>
+    public Task RemoveAsync(
+        VolumeReference volume, IReadOnlyCollection<string> snapshots, bool force = false, CancellationToken cancellationToken = default) =>
+        _pool.SendAsync(
+            volume, new() { SnapshotRemove = new VolumeSnapshotRemove { Snapshots = { snapshots } }, Force = force }, cancellationToken);
+
+    /// <summary>Rolls a volume back to a snapshot. If that is interrupted, it must be repeated before the volume can be opened.</summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="snapshot">The snapshot to roll back to. An empty string undoes an unfinished restore or import of a diff.</param>
+    /// <param name="force">Whether to restore the volume even if it is open.</param>
+    /// <param name="progress">Receives the number of bytes restored.</param>
+    /// <param name="cancellationToken">Interrupts the restore.</param>
+    /// <returns>
+    /// The snapshot of the content from before the restore, with which it can be undone, or null if there is no need for one.
+    /// </returns>
+    /// <exception cref="VolumeException">The volume is open.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
+    public async Task<VolumeSnapshot?> RestoreAsync(
+        VolumeReference volume, string snapshot, bool force = false, IProgress<long>? progress = null,
+        CancellationToken cancellationToken = default)
+    {
+        VolumeCommand begin = new() { BeginJob = new VolumeBeginJob { Kind = VolumeJobKind.Restore }, Snapshot = snapshot, Force = force };
+        RunningJob job = await _pool.BeginJobAsync(volume, begin, cancellationToken).NoContext();
+        await using (job.NoContext())
+        {
+            await job.Volume.Changes.RestoreObjectsAsync((long)job.Job.Snapshot, progress, cancellationToken)
+                .WaitAsync(cancellationToken).NoContext();
+            VolumeDescription restored = VolumePool.GetDescription(await job.FinishAsync(cancellationToken).NoContext());
+            return restored.Snapshots is [var undo] ? ToSnapshot(_pool, restored, undo) : null;
+        }
+    }
+
+    /// <summary>Returns the schedule by which the monitors create and remove snapshots of a volume.</summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public async Task SetRulesAsync(
-        string volume, IEnumerable<SnapshotRule> rules, CancellationToken cancellationToken = default) =>
-        await _pool.GetDataContext(await _pool.Directory.GetAsync(volume, cancellationToken).NoContext())
-            .SetSnapshotRulesAsync(rules, cancellationToken).NoContext();
+    public async Task<IReadOnlyList<SnapshotRule>> GetRulesAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
+        ObjectNames.GetContext(_pool.Context, (await _pool.GetAsync(volume, cancellationToken).NoContext()).Id).GetSnapshotRules();
+
+    /// <summary>Sets the schedule by which the monitors create and remove snapshots of a volume. No client needs to be running.</summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="rules">The rules. An empty list stops the schedule, whose snapshots are then kept until a new one expires them.</param>
+    /// <param name="cancellationToken">Cancels the wait. The change may still be applied.</param>
+    /// <returns>The number of existing snapshots that the new rules do not retain, and that the next run removes.</returns>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
+    public async Task<int> SetRulesAsync(
+        VolumeReference volume, IEnumerable<SnapshotRule> rules, CancellationToken cancellationToken = default)
+    {
+        IEnumerable<RetentionRule> parsed = rules.Select(static r => RetentionRule.TryParse($"{r}", out RetentionRule p) ? p : default);
+        VolumeSnapshotSchedule schedule = new() { Rules = { parsed.Select(static r => SnapshotScheduleCodec.ToWire(r)) } };
+        return (int)(await _pool.SendAsync(volume, new() { SnapshotSchedule = schedule }, cancellationToken).NoContext()).Expired;
+    }
+
+    private static VolumeSnapshot ToSnapshot(VolumePool pool, VolumeDescription volume, SnapshotDescription snapshot) => new()
+    {
+        Id = (long)snapshot.Id,
+        Name = snapshot.Name,
+        Created = DateTimeOffset.FromUnixTimeMilliseconds(snapshot.CreatedUnixMs),
+        Clones = (int)snapshot.Clones,
+        IsScheduled = snapshot.Scheduled,
+        Volume = VolumeInfo.From(pool.Context, volume.Record, snapshot.Id, snapshot.Name),
+    };
+
+    /// <summary>Creates a temporary snapshot that is one instant for all writers.</summary>
+    /// <returns>The handle that owns it.</returns>
+    private static async Task<OpenHandle> CreateTemporaryAsync(
+        IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes, VolumeSnapshotCreate create, CancellationToken cancellationToken)
+    {
+        CatalogClient catalog = volumes[0].Pool.Catalog;
+        VolumeCommand describe = new() { Volumes = { volumes.Select(static v => v.Pool.GetTarget(v.Volume)) }, Describe = new() };
+        VolumeReply found = await catalog.SendAsync(describe, cancellationToken).NoContext();
+        VolumeTarget[] targets = [.. found.Volumes.Select(static v => new VolumeTarget { Pool = v.Pool, Id = v.Record.Id }).Distinct()];
+        PoolContext[] contexts = [.. volumes.Zip(found.Volumes, static (v, d) => ObjectNames.GetContext(v.Pool.Context, d.Record.Id))];
+        OpenHandle? handle = null;
+        try
+        {
+            await catalog.Client.CoordinateSnapshotAsync(
+                contexts,
+                async token =>
+                {
+                    handle = (await catalog.OpenAsync(new() { Volumes = { targets }, SnapshotCreate = create }, token).NoContext()).Handle;
+                    return (long)handle.Snapshot;
+                },
+                (_, _) => handle!.CloseAsync(),
+                cancellationToken).NoContext();
+            await Task.WhenAll(contexts.DistinctBy(static c => c.PoolId).Select(c => WaitForPrimariesAsync(catalog, c, cancellationToken)))
+                .NoContext();
+            return handle!;
+        }
+        catch
+        {
+            await (handle?.CloseAsync() ?? Task.CompletedTask).NoContext();
+            throw;
+        }
+    }
 
     /// <summary>
     /// Waits until every primary of the pool knows about the newest snapshot, so that no later write is included in it. A PG that does not
     /// respond cannot be written to either, and will know about the snapshot by the time it can.
     /// </summary>
-    private async Task WaitForPrimariesAsync(StoredVolume volume, CancellationToken cancellationToken)
+    private static async Task WaitForPrimariesAsync(CatalogClient catalog, PoolContext objects, CancellationToken cancellationToken)
     {
-        using TimeoutSource timeout = new(PropagationTimeout, _pool.Time, cancellationToken);
-        try
+        using TimeoutSource timeout = new(PropagationTimeout, catalog.Time, cancellationToken);
+        while (!timeout.Token.IsCancellationRequested)
         {
-            await _pool.GetDataContext(volume).FindObjectsAsync([], timeout.Token).NoContext();
-        }
-        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
-        {
-            // The snapshot has been created regardless.
-        }
-    }
-
-    internal async Task<Volume> OpenAtSnapshotAsync(StoredVolume stored, VolumeSnapshot snapshot, CancellationToken cancellationToken)
-    {
-        stored.EnsureUsable(isAtSnapshot: true);
-        PoolContext data = _pool.GetDataContext(stored).AtSnapshot(snapshot.Id);
-        return new Volume(snapshot.Volume, data, new ReadOnlyLockProvider(data), _pool.Time, isReadOnly: true, static _ => { })
-        {
-            Parent = await _pool.Clones.OpenParentAsync(
-                stored.Record, SizeHistory.GetAtSnapshot(stored.Record, (ulong)snapshot.Id).ParentSize, cancellationToken).NoContext(),
-            OpenParentAt = stored.Record.Parent is null ? null : (earlier, ct) =>
-                _pool.Clones.OpenParentAtSnapshotAsync(stored.Record.Id, earlier, ct),
-        };
-    }
-
-    internal async Task<VolumeSnapshot> FindAsync(StoredVolume volume, string snapshot, CancellationToken cancellationToken)
-    {
-        ulong? id = ulong.TryParse(snapshot, NumberStyles.None, CultureInfo.InvariantCulture, out ulong number)
-            ? number
-            : await _pool.SnapshotRecords.FindAsync(volume.Record.Id, snapshot, cancellationToken).NoContext();
-        SnapshotInfo? found = FindInMap();
-        if (found is null)
-        {
-            // Another client may have just created it.
-            await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).NoContext();
-            found = FindInMap();
-        }
-
-        return found is null
-            ? throw new VolumeNotFoundException($"volume '{volume.Record.Name}' has no snapshot '{snapshot}'", ErrorCode.SnapshotNotFound)
-            : ToVolumeSnapshot(
-                volume,
-                found,
-                await _pool.SnapshotRecords.GetAsync(volume.Record.Id, (ulong)found.Id, cancellationToken).NoContext());
-
-        SnapshotInfo? FindInMap() => id is null ? null : _pool.GetDataContext(volume).GetSnapshots().FirstOrDefault(s => (ulong)s.Id == id);
-    }
-
-    private async Task RequireUnusedNameAsync(StoredVolume volume, string? name, CancellationToken cancellationToken)
-    {
-        if (name is null || await _pool.SnapshotRecords.FindAsync(volume.Record.Id, name, cancellationToken).NoContext()
-            is not { } existingId)
-        {
-            return;
-        }
-
-        await _pool.Directory.Pool.RefreshMapAsync(cancellationToken).NoContext();
-        if (_pool.GetSnapshotIds(volume.Record.Id).Contains(existingId))
-        {
-            throw new VolumeExistsException($"snapshot '{name}' of volume '{volume.Record.Name}' already exists", ErrorCode.SnapshotExists);
-        }
-
-        // An earlier removal of that snapshot was interrupted, and left its name behind.
-        await _pool.SnapshotRecords.RemoveRecordsAsync(
-            volume.Record.Id, [new SnapshotRecord { Snapshot = existingId, Name = name }], cancellationToken).NoContext();
-    }
-
-    private VolumeSnapshot ToVolumeSnapshot(StoredVolume volume, SnapshotInfo snapshot, SnapshotRecord? record)
-    {
-        SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(volume.Record, (ulong)snapshot.Id);
-        VolumeSnapshot result = new()
-        {
-            Id = snapshot.Id,
-            Name = record?.Name ?? "",
-            Created = snapshot.Created,
-            Clones = record?.Children.Count ?? 0,
-            IsScheduled = _pool.GetDataContext(volume).IsScheduled(snapshot.Id),
-            Volume = volume.ToInfo(_pool.Name),
-        };
-        return result with
-        {
-            Volume = result.Volume with
+            try
             {
-                Size = (long)sizes.Size, DataEnd = (long)Math.Max(sizes.Size, sizes.PreviousSize), Snapshot = result.Label,
-                SnapshotId = snapshot.Id,
-            },
-        };
-    }
-
-    /// <summary>
-    /// Removes the snapshot records of volumes that no longer exist. The cluster purges a volume when its time in the trash expires, but
-    /// does not know about these records.
-    /// </summary>
-    internal async Task RemoveOrphanedRecordsAsync(CancellationToken cancellationToken)
-    {
-        await foreach (string id in _pool.SnapshotRecords.ListVolumesAsync(cancellationToken).NoContext())
-        {
-            if (!_pool.Cluster.Trash.Any(t => t.Volume.Record.Id == id && !t.IsBeingDeleted)
-                && await _pool.Directory.FindAsync(id, cancellationToken).NoContext() is null)
+                await objects.FindObjectsAsync([], timeout.Token).NoContext();
+                return;
+            }
+            catch (Exception e) when (e is FencedException or OperationCanceledException)
             {
-                IReadOnlyDictionary<ulong, SnapshotRecord> all =
-                    await _pool.SnapshotRecords.ListAsync(id, cancellationToken).NoContext();
-                await _pool.SnapshotRecords.RemoveRecordsAsync(id, all.Values, cancellationToken).NoContext();
+                // A concurrent change fenced the query, or the time is up. The snapshot has been created regardless.
             }
         }
+
+        cancellationToken.ThrowIfCancellationRequested();
     }
 
-    internal static VolumeException CreateBeingRemovedException(VolumeSnapshot snapshot) => new(
-        ErrorCode.SnapshotRemoving,
-        $"snapshot {snapshot} is being removed. If the removal was interrupted, run 'cairn volume snapshot rm' to complete it");
-
-    /// <summary>Marks a snapshot as being removed, so that nothing new can depend on it.</summary>
-    private async Task<SnapshotRecord> MarkRemovingAsync(StoredVolume volume, VolumeSnapshot snapshot, CancellationToken cancellationToken)
-    {
-        SnapshotRecord marked = new();
-        await _pool.SnapshotRecords.UpdateAsync(
-            volume.Record.Id,
-            (ulong)snapshot.Id,
-            async record =>
-            {
-                await _pool.Clones.RequireNoClonesAsync(volume, record, "removed", cancellationToken).NoContext();
-                record.Removing = true;
-                marked = record;
-            },
-            cancellationToken).NoContext();
-        return marked;
-    }
-
-    private async Task UnmarkRemovingAsync(StoredVolume volume, IEnumerable<SnapshotRecord> marked)
-    {
-        foreach (SnapshotRecord entry in marked)
-        {
-            await _pool.SnapshotRecords.UpdateAsync(
-                volume.Record.Id,
-                entry.Snapshot,
-                static record =>
-                {
-                    record.Removing = false;
-                    return Task.CompletedTask;
-                },
-                CancellationToken.None).NoContext();
-        }
-    }
+    private async Task<VolumeDescription> DescribeAsync(VolumeReference volume, CancellationToken cancellationToken) =>
+        VolumePool.GetDescription(
+            await _pool.SendAsync(volume, new() { Describe = new VolumeDescribe { Snapshots = true } }, cancellationToken).NoContext());
 }

@@ -82,6 +82,7 @@ public sealed partial record OsdMap
         LastSnapshotEpoch = delta.HasLastSnapshotEpoch ? new Epoch(delta.LastSnapshotEpoch) : LastSnapshotEpoch,
         SnapshotTrims = ApplySnapshotTrims(SnapshotTrims, delta.SnapshotTrims),
         SnapshotSchedules = SnapshotScheduleCodec.Apply(SnapshotSchedules, delta.SnapshotSchedules),
+        VolumeFences = Volumes.VolumeFences.Apply(VolumeFences, delta.VolumeFences),
         Revocations = delta.Keys is { } keys ? RevocationList.FromWire(keys) : Revocations,
     };
 

@@ -18,6 +18,16 @@ public sealed partial record OsdMap
     /// </summary>
     public Epoch NamespacesPrunedIn { get; init; }
 
+    /// <summary>The recent fences against readers of volumes, or null until the monitors own the volume catalog.</summary>
+    public Volumes.VolumeFences? VolumeFences { get; init; }
+
+    /// <summary>Returns this map with a namespace's state, or without it if the state is empty.</summary>
+    /// <param name="epoch">The epoch that the change will be part of.</param>
+    public OsdMap WithNamespace(NamespaceState state, Epoch epoch) => this with
+    {
+        Namespaces = state.IsEmpty ? Namespaces.Remove(state.Id) : Namespaces.SetItem(state.Id, state with { Generation = epoch }),
+    };
+
     public NamespaceState? FindNamespace(long pool, string name) => Namespaces.GetValueOrDefault(new NamespaceId(pool, name));
 
     /// <summary>

@@ -19,6 +19,9 @@ public enum PoolFlags : uint
     NoSizeChange = 1 << 6,
     NoScrub = 1 << 9,
     NoDeepScrub = 1 << 10,
+
+    /// <summary>The pool's volume directory is the monitors' backup of the catalog, and only they can write it.</summary>
+    VolumeCatalog = 1 << 24,
 }
 
 /// <summary>A pool and its settings, such as the PG count, the replica count and the CRUSH rule.</summary>

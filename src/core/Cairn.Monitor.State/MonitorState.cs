@@ -41,6 +41,8 @@ public sealed record MonitorState
     /// <summary>The cluster log: who ran which command, and when the health changed.</summary>
     public ClusterLog Log { get; init; } = ClusterLog.Empty;
 
+    public Volumes.VolumeCatalog Volumes { get; init; } = Cairn.Monitor.State.Volumes.VolumeCatalog.Empty;
+
     /// <summary>The crash reports of daemons.</summary>
     public CrashReportStore Crashes { get; init; } = CrashReportStore.Empty;
 

@@ -48,6 +48,7 @@ public static class MonitorStateCodec
         snapshot.Log.AddRange(state.Log.GetRecords());
         snapshot.LogNewest = state.Log.Newest;
         snapshot.Crashes.AddRange(state.Crashes.Reports);
+        state.Volumes.WriteTo(snapshot);
         return snapshot.ToByteArray();
     }
 
@@ -88,6 +89,7 @@ public static class MonitorStateCodec
             Config = state.Config.SetItems(snapshot.Config.Select(c => KeyValuePair.Create(new ConfigKey(c.Section, c.Name), c.Value))),
             Mutes = state.Mutes.SetItems(snapshot.Mutes.Select(m => KeyValuePair.Create(m.Code, new HealthMute(m.UntilUnixMs, m.Sticky)))),
             Log = ClusterLog.Restore(snapshot.Log, snapshot.LogNewest),
+            Volumes = Volumes.VolumeCatalog.FromWire(snapshot),
             Crashes = CrashReportStore.Create(snapshot.Crashes),
         };
     }

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
 using Grpc.Core;
@@ -15,11 +16,18 @@ public sealed class PeerAuthInterceptor(Func<Credential, string?> getRefusalReas
 {
     private const string RefusalTrailer = "cairn-refuses-peer";
 
+    /// <summary>Selects single requests of clients that the service authorizes itself, like those of an exempt method.</summary>
+    public Func<object, bool> IsExemptClientRequest { get; init; } = static _ => false;
+
     /// <inheritdoc/>
     public override Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
         TRequest request, ServerCallContext context, UnaryServerMethod<TRequest, TResponse> continuation)
     {
-        Authorize(context);
+        if (!IsExemptClientRequest(request) || context.GetPeerCredential().Name.Type != EntityType.Client)
+        {
+            Authorize(context);
+        }
+
         return continuation(request, context);
     }
 

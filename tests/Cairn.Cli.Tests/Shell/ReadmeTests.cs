@@ -15,7 +15,7 @@ public sealed partial class ReadmeTests
             .. pages.Select(File.ReadAllText)
                 .SelectMany(static page => QuotedCommandRegex().Matches(page).Select(static m => m.Groups[1].Value)
                     .Concat(IndentedCommandRegex().Matches(page).SelectMany(static m => m.Groups[1].Value.Split("&&"))))
-                .Select(static c => c.Split("  #")[0].Trim(' ', '&'))
+                .Select(static c => c.Split("  #")[0].Trim(' ', '&').Replace("$(hostname -s)", "host1", StringComparison.Ordinal))
                 .Where(static c => c.StartsWith("cairn ", StringComparison.Ordinal))
                 .Where(static c => !c.Contains("  ", StringComparison.Ordinal)) // This is part of a diagram.
                 .Distinct(),

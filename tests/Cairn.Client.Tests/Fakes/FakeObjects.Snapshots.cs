@@ -7,11 +7,7 @@ namespace Cairn.Client.Tests.Fakes;
 /// <summary>Snapshot support: an object is cloned before its first write after a snapshot.</summary>
 internal sealed partial class FakeObjects
 {
-    private const int BlockBytes = 4096;
-
     private readonly Dictionary<ObjectId, SortedDictionary<ulong, State?>> _clones = [];
-
-    private delegate bool BlockPredicate(ReadOnlySpan<byte> block, int at);
 
     private sealed record State(byte[] Data, SortedDictionary<string, byte[]> Xattrs, SortedDictionary<string, byte[]> Omap);
 
@@ -66,27 +62,4 @@ internal sealed partial class FakeObjects
                 .Order(),
         ],
     };
-
-    private static List<StoredRange> FindBlocks(byte[] data, BlockPredicate predicate)
-    {
-        List<StoredRange> ranges = [];
-        for (int at = 0; at < data.Length; at += BlockBytes)
-        {
-            int length = Math.Min(BlockBytes, data.Length - at);
-            if (predicate(data.AsSpan(at, length), at))
-            {
-                StoredRange.Append(ranges, (ulong)at, (ulong)(at + length));
-            }
-        }
-
-        return ranges;
-    }
-
-    /// <summary>Returns a range of the data, padded with zeros beyond its end.</summary>
-    private static byte[] Slice(byte[] data, int at, int length)
-    {
-        byte[] slice = new byte[length];
-        data.AsSpan(Math.Min(at, data.Length)..Math.Min(at + length, data.Length)).CopyTo(slice);
-        return slice;
-    }
 }

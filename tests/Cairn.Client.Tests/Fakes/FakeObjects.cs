@@ -133,29 +133,6 @@ internal sealed partial class FakeObjects
                 case RemoveOp:
                     exists = false;
                     break;
-                case ZeroOp s:
-                    data = [.. data];
-                    data.AsSpan((int)Math.Min((ulong)data.Length, s.Offset)..(int)Math.Min((ulong)data.Length, s.Offset + s.Length))
-                        .Clear();
-                    break;
-                case OmapRemoveKeysOp s:
-                    s.Keys.ToList().ForEach(k => omap.Remove(k));
-                    break;
-                case OmapCompareOp s:
-                    result = s.Value.Span.SequenceEqual(omap.GetValueOrDefault(s.Key))
-                        ? StepResult.Done
-                        : new StepResult(OpStatus.CompareFailed);
-                    break;
-                case OmapGetRangeOp s:
-                    result = new StepResult(OpStatus.Ok)
-                    {
-                        Values =
-                        [
-                            .. omap.Where(e => string.CompareOrdinal(e.Key, s.After) > 0).Take(s.Max)
-                                .Select(static e => new KeyValuePair<string, ReadOnlyMemory<byte>>(e.Key, e.Value)),
-                        ],
-                    };
-                    break;
                 case AssertVersionOp s:
                     result = s.Version == GetVersion(op.Object!) ? StepResult.Done : new StepResult(OpStatus.VersionMismatch);
                     break;
@@ -169,16 +146,6 @@ internal sealed partial class FakeObjects
                     result = s.Length > 0 && (ulong)result.Data.Length > s.Length
                         ? result with { Data = result.Data[..(int)s.Length] }
                         : result;
-                    break;
-                case MapExtentsOp:
-                    result = new StepResult(OpStatus.Ok) { Data = StoredRange.Encode([new StoredRange(0, (ulong)data.Length)]) };
-                    break;
-                case MapChangedExtentsOp s:
-                    byte[]? past = GetStateAt(op.Object!, s.Since)?.Data;
-                    result = new StepResult(OpStatus.Ok)
-                    {
-                        Data = StoredRange.Encode(FindBlocks(data, (b, at) => past is null || !b.SequenceEqual(Slice(past, at, b.Length)))),
-                    };
                     break;
                 case StatOp:
                     result = new StepResult(OpStatus.Ok) { Stat = new ObjectStat((ulong)data.Length, GetVersion(op.Object!), 1000) };

@@ -40,9 +40,6 @@ internal enum FakeOsdAction
     /// <summary>Rejects the request as too large.</summary>
     RejectAsTooLarge,
 
-    /// <summary>Rejects the request for lack of space.</summary>
-    RejectAsFull,
-
     /// <summary>Rejects the request, and all requests for its PG that the client sent before it learned of the backoff.</summary>
     BackOff,
 
@@ -139,10 +136,9 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
             }
         }
 
-        if (action is FakeOsdAction.RejectAsTooLarge or FakeOsdAction.RejectAsFull)
+        if (action == FakeOsdAction.RejectAsTooLarge)
         {
-            OpStatus status = action == FakeOsdAction.RejectAsFull ? OpStatus.NoSpace : OpStatus.TooLarge;
-            connection.Send(new OsdOpReplyFrame(new OsdOpReply(op.Id, status, default, [])));
+            connection.Send(new OsdOpReplyFrame(new OsdOpReply(op.Id, OpStatus.TooLarge, default, [])));
         }
 
         if (action == FakeOsdAction.AckWithoutApplying)

@@ -2,7 +2,6 @@ using System.Diagnostics.Metrics;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Maps.Namespaces;
 
 namespace Cairn.Client.Tests.PublicApi;
 
@@ -76,40 +75,17 @@ public sealed class CairnClientTests
         Assert.Equal("data", Assert.Single(world.Monitor.Commands).Command.PoolCreate.Name);
     }
 
-    /// <summary>Volumes rely on this status to wait instead of failing.</summary>
+    /// <summary>Volumes rely on this exception to wait instead of failing.</summary>
     [Fact]
-    public async Task Changing_the_writers_without_monitors_fails_as_unreachable()
+    public async Task A_command_without_monitors_times_out()
     {
         await using ClientFixture world = new();
         Dictionary<string, string> settings = new(world.Options.Settings) { ["rados_mon_op_timeout"] = "300ms" };
         await using CairnClient client = new(world.Options with { Settings = settings });
-        PoolContext pool = await OpenAsync(client).WaitAsync(WaitTimeout);
+        await OpenAsync(client).WaitAsync(WaitTimeout);
         await world.StopMonitorAsync();
-        CairnException e = await Assert.ThrowsAsync<CairnException>(
-            () => client.GetNamespaceManager(pool).ReleaseAsync(CancellationToken.None).WaitAsync(WaitTimeout));
-        Assert.Equal(CairnStatus.Unreachable, e.Status);
-    }
-
-    /// <summary>Forgetting the previous servers readmits their clients, which may not know what was written since.</summary>
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task Release_fences_the_writer_or_else_forgets_the_previous_servers(bool isWritten)
-    {
-        await using ClientFixture world = new();
-        OsdMap map = world.Cluster.Map;
-        NamespaceState state = new(new NamespaceId(map.FindPool("data")!.Id, ""))
-        {
-            Generation = map.Epoch, // On the wire, generation 0 means that the state was removed.
-            Writers = isWritten ? [new NamespaceWriter("client.b", 7, "b", 0, new Epoch(1)) { Endpoint = "there" }] : [],
-            PreviousServers = [new PreviousServer("here", IsShared: false, IsTakenOver: true)],
-        };
-        world.Monitor.Map = map with { Namespaces = map.Namespaces.SetItem(state.Id, state) };
-        await using CairnClient client = new(world.Options);
-        PoolContext pool = await OpenAsync(client).WaitAsync(WaitTimeout);
-        await client.GetNamespaceManager(pool).FenceAllAsync(CancellationToken.None).WaitAsync(WaitTimeout);
-        NamespaceRelease release = Assert.Single(world.Monitor.Commands).Command.NamespaceRelease;
-        Assert.Equal(isWritten ? (7UL, true, "") : (0UL, false, "here"), (release.Incarnation, release.IsForced, release.LeftEndpoint));
+        byte[] command = Google.Protobuf.MessageExtensions.ToByteArray(new Command { NamespaceRelease = new NamespaceRelease() });
+        await Assert.ThrowsAsync<OperationTimeoutException>(() => client.SendCommandAsync(command).WaitAsync(WaitTimeout));
     }
 
     [Fact]

@@ -75,6 +75,69 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await VolumeCluster.RunAsync("nbdsh", "-u", uri, "-c", "h.pwrite(b'o' * 4096, 0)");
     }
 
+    /// <summary>As in a live migration, the other host still owns the lock when the virtual machine returns.</summary>
+    [Fact]
+    public async Task A_writer_returns_to_a_host_whose_server_was_killed_and_restarted()
+    {
+        string uri = await volumes.CreateAsync("returns", "4M");
+        using Process crashed = VolumeCluster.Start("nbdsh", "-u", uri, "-c", HoldScript);
+        Assert.Equal("written", await crashed.StandardOutput.ReadLineAsync());
+        await volumes.KillServerAsync();
+        crashed.Kill();
+        await using NbdServerProcess other = await NbdServerProcess.StartAsync(
+            volumes.Cluster.ConfPath, Path.Combine(volumes.DataDirectory, "returns.sock"));
+        string otherUri = $"nbd+unix:///vms/returns?socket={other.Socket}";
+        using Process moved = VolumeCluster.Start("nbdsh", "-u", otherUri, "-c", HoldScript + "\nh.pwrite(b'n' * 4096, 0)");
+        Assert.Equal("written", await moved.StandardOutput.ReadLineAsync());
+        await volumes.StartServerAsync();
+
+        await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 7 0 4k");
+        moved.StandardInput.Close();
+        await moved.WaitForExitAsync();
+        Assert.NotEqual(0, moved.ExitCode);
+        await VolumeCluster.RunAsync("qemu-io", "-f", "raw", otherUri, "-c", "read -P 7 0 4k");
+    }
+
+    [Fact]
+    public async Task Replacing_the_key_of_a_host_requires_confirmation_and_its_guest_waits_for_the_new_key()
+    {
+        const string Profile = "profile volumes pool=vms";
+        const string Script = """
+            import select, sys
+            h.pwrite(b'o' * 4096, 0)
+            print('written', flush=True)
+            while not select.select([sys.stdin], [], [], 0.05)[0]: h.pwrite(b'o' * 4096, 0)
+            h.pwrite(b'n' * 4096, 0)
+            assert h.pread(4096, 0) == b'n' * 4096
+            print('continued', flush=True)
+            """;
+        TestCluster cluster = volumes.Cluster;
+        await volumes.CreateAsync("rekeyed", "4M");
+        await cluster.CairnAsync("auth", "issue", "client.rekeyed");
+        await cluster.CairnAsync("auth", "add", "client.rekeyed", "mon", Profile, "osd", Profile);
+        await using NbdServerProcess server = await NbdServerProcess.StartAsync(
+            cluster.ConfPath, Path.Combine(volumes.DataDirectory, "rekeyed.sock"), "--id", "rekeyed");
+        using Process guest = VolumeCluster.Start("nbdsh", "-u", $"nbd+unix:///vms/rekeyed?socket={server.Socket}", "-c", Script);
+        Assert.Equal("written", await guest.StandardOutput.ReadLineAsync());
+
+        string issued = Path.Combine(volumes.DataDirectory, "issued");
+        string[] issue = ["auth", "issue", "client.rekeyed", "--output-dir", issued];
+        ErrorAssert.Printed(ErrorCode.ConfirmationRequired, (await cluster.TryCairnAsync(issue)).Error, "vms/rekeyed");
+        await cluster.CairnAsync([.. issue, "--yes-i-really-mean-it"]);
+        ProcessResult health = await Hang.UntilAsync(
+            () => cluster.TryCairnAsync("health", "detail"), static h => h.Output.Contains("VOLUME_IO_BLOCKED", StringComparison.Ordinal));
+        ErrorAssert.Mentions(health.Output, "vms/rekeyed");
+
+        foreach (string file in Directory.GetFiles(issued, "client.rekeyed.*"))
+        {
+            File.Move(file, Path.Combine(volumes.DataDirectory, "tls", Path.GetFileName(file)), overwrite: true);
+        }
+
+        guest.StandardInput.Close();
+        Assert.Equal("continued", await guest.StandardOutput.ReadLineAsync().WaitAsync(Hang.Limit));
+        await guest.WaitForExitAsync();
+    }
+
     [Fact]
     public async Task Release_fences_the_writer_so_that_another_host_can_write()
     {
@@ -162,11 +225,24 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await using NbdServerProcess other = await NbdServerProcess.StartAsync(
             volumes.Cluster.ConfPath, Path.Combine(volumes.DataDirectory, "other.sock"));
         string otherUri = $"nbd+unix:///vms/taken?socket={other.Socket}";
+
+        // A client that keeps writing through the server that lost the volume does not regain it, however often it reconnects.
+        string script = $"""
+            import contextlib
+            with contextlib.suppress(nbd.Error):
+                while True: h.pwrite(b'o' * 4096, 0)
+            for _ in range(3):
+                again = nbd.NBD()
+                again.connect_uri('{uri}')
+                with contextlib.suppress(nbd.Error):
+                    again.pwrite(b'o' * 4096, 0)
+                    assert False, 'it regained the volume'
+            """;
         int rounds = int.Parse(Environment.GetEnvironmentVariable("CAIRN_TAKE_OVERS") ?? "2", CultureInfo.InvariantCulture);
         for (int round = 1; round <= rounds; round++)
         {
             await volumes.WaitUntilReleasedAsync("taken");
-            Task<ProcessResult> writing = VolumeCluster.TryRunAsync("nbdsh", "-u", uri, "-c", "while True: h.pwrite(b'o' * 4096, 0)");
+            Task<string> writing = VolumeCluster.RunAsync("nbdsh", "-u", uri, "-c", script);
             using (PeriodicTimer timer = new(TimeSpan.FromMilliseconds(20)))
             {
                 while (!(await VolumeCluster.RunAsync("nbdsh", "-u", otherUri, "-c", "print(h.pread(1, 0))"))
@@ -180,10 +256,7 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
             using Process newOwner = VolumeCluster.Start("nbdsh", "-u", otherUri, "-c", HoldScript);
             Assert.Equal("written", await newOwner.StandardOutput.ReadLineAsync());
             await VolumeCluster.RunAsync("kill", "-CONT", $"{volumes.Server.Id}");
-            Assert.NotEqual(0, (await writing).ExitCode);
-
-            // A client that keeps writing through the server that lost the volume does not regain it, however often it reconnects.
-            Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("nbdsh", "-u", uri, "-c", "h.pwrite(b'o' * 4096, 0)")).ExitCode);
+            await writing;
             await VolumeCluster.RunAsync("nbdsh", "-u", otherUri, "-c", "assert h.pread(4096, 0) == b'n' * 4096");
             newOwner.StandardInput.Close();
             await newOwner.WaitForExitAsync();

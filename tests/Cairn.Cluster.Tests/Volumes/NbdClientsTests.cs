@@ -207,6 +207,7 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
         Assert.Equal(Mebibyte, info.RootElement.GetProperty("written").GetInt64());
         Assert.Equal(1, (await cluster.TryCairnAsync("volume", "resize", "vms/grows", "1M")).ExitCode);
 
+        await volumes.WaitUntilClosedAsync("imported");
         await cluster.CairnAsync("volume", "rm", "vms/imported");
         Assert.Contains("vms/imported", await cluster.CairnAsync("volume", "trash", "ls", "vms"), StringComparison.Ordinal);
         await cluster.CairnAsync("volume", "trash", "restore", "vms/imported", "again");

@@ -105,10 +105,10 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
 
             string[] since = i == 0 ? ["--diff"] : ["--from", $"s{i - 1}"];
             await Cluster.CairnAsync(["volume", "export", $"vms/source@s{i}", .. since, file]);
-            await Cluster.CairnAsync("volume", "import", file, "vms/copy");
+            await Cluster.CairnAsync("volume", "import-diff", file, "vms/copy");
         }
 
-        ErrorAssert.Printed(ErrorCode.SnapshotExists, (await Cluster.TryCairnAsync("volume", "import", file, "vms/copy")).Error);
+        ErrorAssert.Printed(ErrorCode.SnapshotExists, (await Cluster.TryCairnAsync("volume", "import-diff", file, "vms/copy")).Error);
         for (int i = 0; i < 4; i++)
         {
             await VolumeCluster.RunAsync(
@@ -119,11 +119,11 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", volumes.GetUri("copy"), "-c", "write -P 9 0 4k");
         await Cluster.CairnAsync("volume", "snapshot", "create", "vms/source@s4");
         await Cluster.CairnAsync("volume", "export", "vms/source@s4", "--from", "s3", file);
-        ProcessResult refused = await Cluster.TryCairnAsync("volume", "import", file, "vms/copy");
+        await volumes.WaitUntilClosedAsync("copy");
+        ProcessResult refused = await Cluster.TryCairnAsync("volume", "import-diff", file, "vms/copy");
         ErrorAssert.Printed(ErrorCode.DiffMismatch, refused.Error, "cairn volume restore vms/copy@s3");
-        await volumes.WaitUntilReleasedAsync("copy");
         await Cluster.CairnAsync("volume", "restore", "vms/copy@s3");
-        await Cluster.CairnAsync("volume", "import", file, "vms/copy");
+        await Cluster.CairnAsync("volume", "import-diff", file, "vms/copy");
     }
 
     /// <summary>For some objects, the changes are reported by the OSD that was down while they happened.</summary>
@@ -214,7 +214,8 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
             "qemu-io", "-f", "raw", test, "-c", "read -P 5 0 64M", "-c", "write -P 7 1M 4k", "-c", "discard 8M 8M", "-c", "read -P 0 8M 8M",
             "-c", "read -P 7 1M 4k", "-c", "read -P 5 16M 48M", "-c", "read -P 6 200M 4M");
         ErrorAssert.Printed(ErrorCode.VolumeHasClones, (await Cluster.TryCairnAsync("volume", "rm", "vms/golden")).Error, "flatten");
-        await volumes.WaitUntilReleasedAsync("test");
+        await volumes.WaitUntilClosedAsync("test");
+        await volumes.WaitUntilClosedAsync("golden");
         await Cluster.CairnAsync("volume", "flatten", "vms/test");
         await Cluster.CairnAsync("volume", "rm", "vms/golden", "--retention", "0s");
         await VolumeCluster.RunAsync(

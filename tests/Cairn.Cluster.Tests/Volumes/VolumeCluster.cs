@@ -52,6 +52,11 @@ public class VolumeCluster : IAsyncLifetime
         () => Cluster.CairnAsync("volume", "info", $"vms/{volume}", "--format", "json"),
         static info => info.Contains("\"writer\":\"\"", StringComparison.Ordinal));
 
+    /// <summary>Waits until nobody has a volume open. A server closes it only after its last client has exited.</summary>
+    public Task WaitUntilClosedAsync(string volume) => Hang.UntilAsync(
+        () => Cluster.CairnAsync("volume", "status", $"vms/{volume}", "--format", "json"),
+        static status => status.Contains("\"users\":[]", StringComparison.Ordinal));
+
     public async Task<long> BytesWrittenAsync(string volume)
     {
         using JsonDocument info = JsonDocument.Parse(await Cluster.CairnAsync("volume", "info", $"vms/{volume}", "--format", "json"));

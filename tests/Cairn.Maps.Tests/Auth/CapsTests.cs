@@ -80,7 +80,7 @@ public sealed class CapsTests
     [InlineData("vms", "volume:db", "0000000000000001", true)]
     [InlineData("vms", "volume:db", null, true)]
     [InlineData("vms", "", "volumes", true)]
-    [InlineData("vms", "", "volumes.trash", true)]
+    [InlineData("vms", "", "volumes.trash", false)]
     [InlineData("vms", "", "volumes2", false)]
     [InlineData("vms", "", null, false)]
     [InlineData("vms", "other", "volumes", false)]
@@ -94,7 +94,7 @@ public sealed class CapsTests
         MonCaps mon = MonCaps.Parse(Profile);
         Assert.True(mon.CanReadMaps);
         Assert.False(mon.Allows(Access.Read));
-        Assert.Equal("vms", Assert.Single(mon.VolumePools));
+        Assert.Equal((VolumeAccess.Use, VolumeAccess.None), (mon.GetVolumeAccess("vms", null), mon.GetVolumeAccess("other", null)));
     }
 
     [Fact]

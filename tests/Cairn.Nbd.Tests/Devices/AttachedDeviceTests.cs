@@ -1,10 +1,8 @@
 using System.Net.Sockets;
-using Cairn.Client.Tests.Fakes;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Protocol;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
-using Cairn.Volumes.Tests;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Nbd.Tests.Devices;
@@ -87,7 +85,7 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
         Assert.False(_driver.Resized.Task.IsCompleted);
 
         await _world.Pool.ResizeAsync("v", 100 * Block).WaitAsync(Limit);
-        await _world.Pool.RefreshOpenVolumesAsync().WaitAsync(Limit);
+        await _volume!.RefreshAsync().WaitAsync(Limit);
         await device.UpdateSizeAsync().WaitAsync(Limit);
         Assert.Equal(100 * Block, _driver.Size);
     }
@@ -98,7 +96,7 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
         AttachedDevice device = await ConnectAsync();
         Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Write, 0, Block, new byte[Block]).WaitAsync(Limit)).Error);
         Assert.Equal("", device.Problem);
-        _world.Writers.SimulateTakeover();
+        await _world.TakeOverAsync();
         await _volume!.Lost.WaitAsync(Limit);
         Assert.Equal(NbdError.NotPermitted, (await _driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error);
         Assert.Equal(ErrorCode.VolumeFenced, device.Code);
@@ -122,7 +120,7 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
         DeviceContext host = Host;
         await AttachedDevice.ConnectAsync(host, Backend, export).WaitAsync(Limit);
         Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Write, 0, Block, new byte[Block]).WaitAsync(Limit)).Error);
-        _world.SetOsdBehavior(static op => op.IsWrite ? FakeOsdAction.Ignore : FakeOsdAction.Reply);
+        _world.IsIgnored = static op => op.IsWrite;
         int received = _world.Requests;
         Task[] silent = [.. Enumerable.Range(0, 200).Select(i => _driver.SendRequestAsync(CommandCode.Write, i * 512, 512, new byte[512]))];
         using CancellationTokenSource limit = new(Limit);
@@ -136,13 +134,13 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
         await AttachedDevice.ConnectAsync(host with { Driver = driver }, Backend, export).WaitAsync(Limit);
         Assert.Equal(NbdError.None, (await driver.SendRequestAsync(CommandCode.Read, 0, Block).WaitAsync(Limit)).Error);
         Assert.DoesNotContain(silent, static s => s.IsCompleted);
-        await _world.Cluster.Objecter.DisposeAsync(); // Otherwise closing the volume would wait for the stalled writes.
+        await _world.Client.DisposeAsync(); // Otherwise closing the volume would wait for the stalled writes.
     }
 
     private DeviceContext Host => new(
         _driver, new RequestBudget(1 << 20), new LocalWriterRegistry(), TimeProvider.System, NullLogger.Instance, _stopping.Token);
 
-    private Export CreateExport() => new(_world.Pool, _volume!);
+    private Export CreateExport() => new(_volume!);
 
     private Task<AttachedDevice> ConnectAsync() => AttachedDevice.ConnectAsync(Host, Backend, CreateExport()).WaitAsync(Limit);
 }

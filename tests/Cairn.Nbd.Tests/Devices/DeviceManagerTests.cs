@@ -3,7 +3,6 @@ using Cairn.Nbd.Devices;
 using Cairn.Nbd.Protocol;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
-using Cairn.Volumes.Tests;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Nbd.Tests.Devices;
@@ -25,7 +24,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         _volume = await _world.CreateAsync(1 << 20);
-        _cluster = new FakeDeviceVolumeProvider(_world.Pool, _volume);
+        _cluster = new FakeDeviceVolumeProvider(_volume);
     }
 
     public async ValueTask DisposeAsync()
@@ -195,7 +194,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         DeviceManager devices = Start(_cluster!);
         await AttachAsync(devices);
         await _volume!.AcquireLockAsync().WaitAsync(Limit);
-        _world.Writers.SimulateTakeover();
+        await _world.TakeOverAsync();
         string mark = Path.Combine(_directory, "lost", $"nbd{FakeDriver.Device}");
         using (CancellationTokenSource limit = new(Limit))
         {
@@ -207,7 +206,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         }
 
         Volume reopened = await _world.Pool.OpenAsync("v").WaitAsync(Limit);
-        DeviceManager next = Start(new FakeDeviceVolumeProvider(_world.Pool, reopened));
+        DeviceManager next = Start(new FakeDeviceVolumeProvider(reopened));
         Assert.Equal(ErrorCode.VolumeFenced, Assert.Single(next.List()).Code);
         await reopened.DisposeAsync();
     }
@@ -219,7 +218,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     {
         VolumeSnapshot created = await _world.Pool.Snapshots.CreateAsync("v", "monday").WaitAsync(Limit);
         await using Volume snapshot = await _world.Pool.Snapshots.OpenAsync("v", "monday").WaitAsync(Limit);
-        DeviceManager devices = Start(new FakeDeviceVolumeProvider(_world.Pool, snapshot) { LockConflict = "is locked by client.b on b" });
+        DeviceManager devices = Start(new FakeDeviceVolumeProvider(snapshot) { LockConflict = "is locked by client.b on b" });
         DeviceStatus status = await devices.AttachAsync($"{Name}@monday", false, false, CancellationToken.None).WaitAsync(Limit);
         Assert.Equal(CreateBackend() with { Volume = $"{Name}@monday", IsReadOnly = true, Snapshot = created.Id }, status.Backend);
         Assert.NotEqual(CreateBackend().Key, status.Backend.Key);
@@ -248,7 +247,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     private static Task<DeviceStatus> AttachAsync(DeviceManager devices, bool isReadOnly = false, bool take = false) =>
         devices.AttachAsync(Name, isReadOnly, take, CancellationToken.None).WaitAsync(Limit);
 
-    private DeviceBackendId CreateBackend() => new(Name, _world.Pool.Id, _volume!.Info.Id, IsReadOnly: false);
+    private DeviceBackendId CreateBackend() => new(Name, VolumeTestContext.PoolId, _volume!.Info.Id, IsReadOnly: false);
 
     /// <summary>Simulates starting a process that serves devices.</summary>
     /// <param name="cluster">The cluster, or null if it does not respond.</param>

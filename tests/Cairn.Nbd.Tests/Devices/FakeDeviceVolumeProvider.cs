@@ -6,7 +6,7 @@ using Cairn.Volumes;
 namespace Cairn.Nbd.Tests.Devices;
 
 /// <summary>A cluster with one volume.</summary>
-internal sealed class FakeDeviceVolumeProvider(VolumePool pool, Volume volume) : IDeviceVolumeProvider
+internal sealed class FakeDeviceVolumeProvider(Volume volume) : IDeviceVolumeProvider
 {
     private readonly TaskCompletionSource _closing = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -27,17 +27,17 @@ internal sealed class FakeDeviceVolumeProvider(VolumePool pool, Volume volume) :
 
     public int CloseCount { get; private set; }
 
-    public Task<Export> OpenAsync(string name, CancellationToken cancellationToken) => Task.FromResult(new Export(pool, volume));
+    public Task<Export> OpenAsync(string name, CancellationToken cancellationToken) => Task.FromResult(new Export(volume));
 
     public Task<Export> OpenAsync(DeviceBackendId backend, CancellationToken cancellationToken)
     {
-        Assert.Equal((pool.Id, volume.Info.Id, volume.Info.SnapshotId), backend.Key);
+        Assert.Equal((volume.Info.PoolId, volume.Info.Id, volume.Info.SnapshotId), backend.Key);
         if (IsRemoved)
         {
             throw new VolumeNotFoundException("there is no such volume");
         }
 
-        return Task.FromResult(new Export(pool, volume));
+        return Task.FromResult(new Export(volume));
     }
 
     public async Task CloseAsync(Export export)

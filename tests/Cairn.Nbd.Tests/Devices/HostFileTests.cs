@@ -1,6 +1,5 @@
+using Cairn.Client;
 using Cairn.Linux;
-using Cairn.Maps;
-using Cairn.Maps.Namespaces;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -99,8 +98,8 @@ public sealed class HostFileTests : IDisposable
         string path = Path.Combine(_directory, "processes");
         LocalClientIdSet.Register(path, 1);
         LocalClientIdSet own = LocalClientIdSet.Register(path, 2);
-        NamespaceWriter before = new("client.host1", 1, "host1", 0, new Epoch(1));
-        NamespaceWriter other = new("client.host1", 5, "host1", 0, new Epoch(1));
+        NamespaceLockOwner before = new("client.host1", 1, "host1", default, 1, "", IsShared: false);
+        NamespaceLockOwner other = before with { ClientId = 5 };
         Assert.Null(DeviceVolumeProvider.FindAcquireConflict(CreateLockedState(), isShared: false, own));
         Assert.Null(DeviceVolumeProvider.FindAcquireConflict(CreateLockedState(before), isShared: false, own));
         string? conflict = DeviceVolumeProvider.FindAcquireConflict(CreateLockedState(before, other), isShared: true, own);
@@ -118,8 +117,7 @@ public sealed class HostFileTests : IDisposable
             StringComparison.Ordinal);
     }
 
-    private static NamespaceState CreateLockedState(params NamespaceWriter[] writers) =>
-        new(new NamespaceId(1, "volume:v")) { Writers = [.. writers] };
+    private static NamespaceLock CreateLockedState(params NamespaceLockOwner[] owners) => new(1, owners, []);
 
     [Fact]
     public async Task Without_udev_the_symlink_is_created_directly_and_replaces_a_stale_one()

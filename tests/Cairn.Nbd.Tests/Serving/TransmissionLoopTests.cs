@@ -1,13 +1,11 @@
 using System.Buffers.Binary;
 using System.Net.Sockets;
-using Cairn.Client.Tests.Fakes;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Protocol;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
-using Cairn.Volumes.Tests;
 
 namespace Cairn.Nbd.Tests.Serving;
 
@@ -21,7 +19,7 @@ public sealed class TransmissionLoopTests
         await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
         RequestBudget.Share share = new RequestBudget(1 << 30).CreateShare();
-        Export export = new(world.Pool, volume);
+        Export export = new(volume);
         ScriptedChannel channel = new(BuildWriteRequest(1 << 20)[..1000], isReset);
         ReplySender sender = new(channel, null, share.Release);
         TransmissionLoop loop = new(new BufferedChannelReader(channel), sender, export, default, share, static () => true);
@@ -39,15 +37,15 @@ public sealed class TransmissionLoopTests
         await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
         TaskCompletionSource swallowed = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        world.SetOsdBehavior(op => op.IsWrite && swallowed.TrySetResult() ? FakeOsdAction.Ignore : FakeOsdAction.Reply);
+        world.IsIgnored = op => op.IsWrite && swallowed.TrySetResult();
         RequestBudget.Share share = new RequestBudget(1 << 30).CreateShare();
-        Export export = new(world.Pool, volume);
+        Export export = new(volume);
         ScriptedChannel channel = new(BuildWriteRequest(4096), isReset: false);
         ReplySender sender = new(channel, null, share.Release);
         Task serving =
             new TransmissionLoop(new BufferedChannelReader(channel), sender, export, default, share, static () => true).RunAsync();
         await swallowed.Task.WaitAsync(VolumeTestContext.Limit);
-        await world.Cluster.Objecter.DisposeAsync();
+        await world.Client.DisposeAsync();
         await serving.WaitAsync(VolumeTestContext.Limit);
         Assert.Equal((0, true), (channel.Sent, channel.IsAborted));
         Assert.Equal((0, 0L), (share.Requests, share.Bytes));
@@ -60,13 +58,13 @@ public sealed class TransmissionLoopTests
         await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
         RequestBudget.Share share = new RequestBudget(1 << 30).CreateShare();
-        Export export = new(world.Pool, volume);
+        Export export = new(volume);
         ScriptedChannel channel = new(BuildWriteRequest(4096), isReset: false) { HasHungUp = true };
         ReplySender sender = new(channel, null, share.Release);
         TransmissionLoop loop = new(new BufferedChannelReader(channel), sender, export, default, share, static () => true);
-        int objects = world.Cluster.Objects.Count;
+        int objects = world.Objects.Count;
         await loop.RunAsync().WaitAsync(VolumeTestContext.Limit);
-        Assert.Equal((objects, 0), (world.Cluster.Objects.Count, channel.Sent));
+        Assert.Equal((objects, 0), (world.Objects.Count, channel.Sent));
         Assert.Equal((0, 0L), (share.Requests, share.Bytes));
     }
 

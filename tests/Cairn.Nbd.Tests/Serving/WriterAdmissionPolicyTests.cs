@@ -1,8 +1,5 @@
-using Cairn.Maps;
-using Cairn.Maps.Namespaces;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
-using Cairn.Volumes.Tests;
 
 namespace Cairn.Nbd.Tests.Serving;
 
@@ -18,7 +15,7 @@ public sealed class WriterAdmissionPolicyTests
     [Theory]
     [InlineData(false, true, -1, true)] // It never had the volume through this server, so its first write acquires the lock.
     [InlineData(true, true, -1, false)]
-    [InlineData(true, true, 1, false)]
+    [InlineData(true, true, 1, true)] // A virtual machine that returns to this host after it crashed.
     [InlineData(true, true, 0, false)]
     [InlineData(true, false, -1, false)] // Its view is stale, even though no other client is writing now.
     [InlineData(true, false, 1, true)]
@@ -29,16 +26,14 @@ public sealed class WriterAdmissionPolicyTests
     {
         await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
-        world.Writers.State = world.Writers.State with
-        {
-            Writers = isLocked ? [new NamespaceWriter("client.b", 7, "b", 0, new Epoch(3)) { Endpoint = "there" }] : [],
-            PreviousServers = wasTakenOver ? [new PreviousServer("here", IsShared: false, IsTakenOver: true)] : [],
-        };
+        await world.TakeOverAsync(wasTakenOver ? "here" : "elsewhere");
+        Volume other = await world.TakeOverAsync("there");
+        await (isLocked ? ValueTask.CompletedTask : other.DisposeAsync());
         WriterAdmissionPolicy writerAdmissionPolicy = new("here", new LocalWriterRegistry());
         VolumeClient volumeClient = writerAdmissionPolicy.Register(volume, () => client < 0 ? Old : client > 0 ? New : null);
         Assert.Equal(mayWrite,
             await Record.ExceptionAsync(() => writerAdmissionPolicy.AdmitAsync(volumeClient).WaitAsync(Limit)) is not VolumeLockException);
-        Assert.Equal(mayWrite ? 1 : 0, world.Writers.AcquireCount);
+        Assert.Equal(mayWrite, world.Pool.GetLockOwners(volume.Info).Any(o => o.ClientId == world.Client.Id));
     }
 
     /// <param name="isStillConnected">Whether its old connection is still open when it reconnects.</param>
@@ -53,7 +48,7 @@ public sealed class WriterAdmissionPolicyTests
         VolumeClient staleClient = writerAdmissionPolicy.Register(lost, static () => New);
         VolumeClient cleanClient = writerAdmissionPolicy.Register(lost, static () => New + TimeSpan.FromHours(1));
         await writerAdmissionPolicy.AdmitAsync(staleClient).WaitAsync(Limit);
-        world.Writers.SimulateTakeover();
+        await world.TakeOverAsync();
         await lost.Lost.WaitAsync(Limit);
         writerAdmissionPolicy.Unregister(cleanClient, disconnectedCleanly: true);
         if (!isStillConnected)
@@ -80,15 +75,31 @@ public sealed class WriterAdmissionPolicyTests
         WriterAdmissionPolicy writerAdmissionPolicy = new("here", writers);
         VolumeClient client = writerAdmissionPolicy.Register(volume, static () => New);
         object device = new();
-        Assert.True(writers.TryAddDevice(device, volume.Info.Id));
+        Assert.True(writers.TryAddDevice(device, client.VolumeId));
         VolumeLockException error = await Assert.ThrowsAsync<VolumeLockException>(
             () => writerAdmissionPolicy.AdmitAsync(client).WaitAsync(Limit));
         ErrorAssert.Is(ErrorCode.VolumeAttached, error, "cairn volume detach");
         writers.RemoveDevice(device);
         await writerAdmissionPolicy.AdmitAsync(client).WaitAsync(Limit);
-        Assert.False(writers.TryAddDevice(device, volume.Info.Id));
+        Assert.False(writers.TryAddDevice(device, client.VolumeId));
         writerAdmissionPolicy.Unregister(client, disconnectedCleanly: true);
-        Assert.True(writers.TryAddDevice(device, volume.Info.Id));
+        Assert.True(writers.TryAddDevice(device, client.VolumeId));
+    }
+
+    /// <summary>To the monitors, all clients of a server are one writer.</summary>
+    [Fact]
+    public async Task A_strict_lock_also_refuses_a_second_process_on_the_same_host()
+    {
+        await using VolumeTestContext world = new();
+        await using Volume volume = await world.CreateAsync(1 << 20);
+        await world.Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = true }).WaitAsync(Limit);
+        WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
+        await policy.AdmitAsync(policy.Register(volume, static () => New)).WaitAsync(Limit);
+        await policy.AdmitAsync(policy.Register(volume, static () => New)).WaitAsync(Limit); // Its second connection.
+
+        VolumeClient second = policy.Register(volume, static () => New + TimeSpan.FromHours(1));
+        ErrorAssert.Is(
+            ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeLockException>(() => policy.AdmitAsync(second).WaitAsync(Limit)));
     }
 
     [Theory]

@@ -26,7 +26,7 @@ public sealed class LinearizabilitySearch
     {
         _operations = operations;
         _done = new ulong[(operations.Count + 63) / 64];
-        _boundedRemaining = operations.Count(static o => GetEndTime(o) < long.MaxValue);
+        _boundedRemaining = operations.Count(static o => o.AnsweredUs < long.MaxValue);
         LinkEvents();
     }
 
@@ -85,8 +85,6 @@ public sealed class LinearizabilitySearch
         return true;
     }
 
-    private static long GetEndTime(Operation operation) => Math.Min(operation.AnsweredUs, operation.NotAfterUs);
-
     private void LinkEvents()
     {
         var events = new List<(long AtUs, bool IsAnswer, Node Node)>();
@@ -94,7 +92,7 @@ public sealed class LinearizabilitySearch
         {
             var call = new Node(i, isCall: true);
             events.Add((_operations[i].InvokedUs, false, call));
-            if (GetEndTime(_operations[i]) is var endUs and < long.MaxValue)
+            if (_operations[i].AnsweredUs is var endUs and < long.MaxValue)
             {
                 call.Response = new Node(i, isCall: false);
                 events.Add((endUs, true, call.Response));

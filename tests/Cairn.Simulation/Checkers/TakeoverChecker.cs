@@ -1,16 +1,10 @@
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
-using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
-using Cairn.Simulation.History;
 
 namespace Cairn.Simulation.Checkers;
 
-/// <summary>
-/// Checks volume takeovers. After a takeover, nothing from the former writers is applied: their operations took effect earlier or never,
-/// which the linearizability search takes into account. If two clients take over from the same owner, one is rejected. Nothing remains of a
-/// removed volume.
-/// </summary>
+/// <summary>Checks that of two clients that take over from the same owner, one is rejected, and that removed volumes vanish.</summary>
 public sealed class TakeoverChecker : IChecker
 {
     private readonly List<(NamespaceId Id, Epoch Seen, Epoch Epoch)> _accepted = [];
@@ -18,24 +12,6 @@ public sealed class TakeoverChecker : IChecker
     public List<string> Removed { get; } = [];
 
     internal void OnAccepted(NamespaceId id, Epoch seen, Epoch epoch) => _accepted.Add((id, seen, epoch));
-
-    /// <param name="epoch">The epoch in which the monitors made it the owner.</param>
-    internal void OnTakenOver(SimCluster simCluster, ClientProcess newOwner, NamespaceId id, Epoch epoch)
-    {
-        simCluster.Coverage.Count("path", "volume taken over");
-        simCluster.Trace($"client.{newOwner.Number}: took over {id} in {epoch}");
-        foreach (Operation operation in simCluster.Operations.ByObject.Where(o => o.Key.Namespace == id.Name).SelectMany(
-            static o => o.Value))
-        {
-            // This process's own earlier in-flight operations are fenced like those of others.
-            if (operation is { IsAnswered: false, Client: >= 0 }
-                && operation.Steps.Any(static s => s.IsWrite)
-                && (operation.Client == newOwner.Number || IsFormerWriter(simCluster, simCluster.Clients[operation.Client], id, epoch)))
-            {
-                operation.NotAfterUs = Math.Min(operation.NotAfterUs, simCluster.Events.NowUs);
-            }
-        }
-    }
 
     public IEnumerable<Violation> Check(SimCluster simCluster)
     {
@@ -67,12 +43,4 @@ public sealed class TakeoverChecker : IChecker
             }
         }
     }
-
-    /// <summary>Whether the client is not a writer in that epoch and has not become one again since.</summary>
-    private static bool IsFormerWriter(SimCluster simCluster, ClientProcess client, NamespaceId id, Epoch epoch) =>
-        !Enumerable.Range((int)epoch.Value, (int)(simCluster.Monitor.Map.Epoch.Value - epoch.Value) + 1)
-            .Any(e => IsWriter(simCluster.Monitor.GetMap(new Epoch((uint)e)), client, id));
-
-    private static bool IsWriter(OsdMap map, ClientProcess client, NamespaceId id) =>
-        map.Namespaces.GetValueOrDefault(id)?.Writers.Any(w => w.Incarnation == client.Client.Id) == true;
 }

@@ -10,6 +10,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.History;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
+using Cairn.Objects.Operations;
 using Cairn.Security;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Network;
@@ -72,6 +73,9 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
 
     /// <summary>Whether a command to blocklist it has been submitted.</summary>
     public bool IsBlocklisted { get; set; }
+
+    /// <summary>Lets a directed test observe or replace each reply of an OSD before the client gets it.</summary>
+    public Func<OsdOpReply, OsdOpReply>? InterceptReply { get; set; }
 
     public Address Address => Address.Client(Number);
 

@@ -101,6 +101,8 @@ public sealed class SimConnection : IDataConnection
     internal void Reply(Frame frame) => SendToClient(() =>
     {
         _unanswered = Math.Max(0, _unanswered - 1);
+        frame =
+            Client.InterceptReply is { } intercept && frame is OsdOpReplyFrame sent ? new OsdOpReplyFrame(intercept(sent.Reply)) : frame;
         _session.OnFrame(frame, PooledBuffer.Empty);
     });
 

@@ -41,7 +41,7 @@ internal sealed class SimMonitorSession(SimCluster simCluster, ClientProcess pro
         }
 
         CommandResult result = await CallAsync<CommandResult>(
-            reply => simCluster.Monitor.Submit(sent.Clone(), applied => reply(applied.ToWire()), process), cancellationToken);
+            reply => simCluster.Monitor.Serve(sent.Clone(), reply, process), cancellationToken);
         simCluster.Trace($"{process.Address}: {sent.ActionCase}: {result.Status} in e{result.Epoch}");
         return result;
     }

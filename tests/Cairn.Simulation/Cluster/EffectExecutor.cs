@@ -62,6 +62,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
             simCluster.Authorization.OnReply(simOsd.Id, map, request, reply);
         }
 
+        Volumes.VolumeWorkload.CountReply(simCluster, request.Op, reply);
         request.Connection.Reply(new OsdOpReplyFrame(reply));
     }
 

@@ -20,7 +20,7 @@ namespace Cairn.Simulation.Cluster;
 /// The monitors as the cluster sees them: the real replicated state machine and the real liveness rules, on a single-node log. Changes are
 /// batched for a while and then produce at most one epoch. A fault may remove the quorum, after which nothing changes.
 /// </summary>
-public sealed class SimMonitor : INetworkNode
+public sealed partial class SimMonitor : INetworkNode
 {
     public const string Fsid = "c0ffee00-0000-4000-8000-000000000001";
 
@@ -246,7 +246,7 @@ public sealed class SimMonitor : INetworkNode
         Change[] changes = [.. _changes];
         _changes.Clear();
         OsdMap before = Map;
-        IReadOnlyList<ChangeResult> results = Apply(changes);
+        IReadOnlyList<ChangeResult> results = ApplyAndReport(changes);
         for (int i = 0; i < changes.Length; i++)
         {
             if (results[i].Retry)
@@ -336,6 +336,7 @@ public sealed class SimMonitor : INetworkNode
     {
         _simCluster.Events.Schedule(_simCluster.Options.HeartbeatIntervalUs, Tick);
         TrimMaps();
+        EvaluateVolumes();
         EvaluateFailures();
         foreach (OsdMarkOut verdict in AutoOutPolicy.Evaluate(_state, _liveness, ClockMs, leaderForMs: long.MaxValue))
         {

@@ -15,18 +15,12 @@ public sealed class Operation
 
     public required IReadOnlyList<ObjectOp> Steps { get; init; }
 
-    public required long InvokedUs { get; set; }
+    public required long InvokedUs { get; init; }
 
     /// <summary>
     /// The time of the reply, or long.MaxValue if there is none, in which case the operation may take effect at any time or never.
     /// </summary>
     public long AnsweredUs { get; set; } = long.MaxValue;
-
-    /// <summary>
-    /// The time before which it takes effect, if at all, regardless of when the reply arrives, because another client has taken over its
-    /// volume.
-    /// </summary>
-    public long NotAfterUs { get; set; } = long.MaxValue;
 
     public OsdOpReply? Reply { get; set; }
 

@@ -28,14 +28,6 @@ public sealed class OperationHistory(EventQueue events)
         return operation;
     }
 
-    /// <summary>Records what a client learned about an object without accessing it directly.</summary>
-    public void RecordObservation(int client, ObjectId target, ObjectOp step, OpStatus status, long sinceUs)
-    {
-        Operation operation = RecordInvocation(client, target, [step]);
-        operation.InvokedUs = sinceUs;
-        RecordReply(operation, new OsdOpReply(default, status, default, []));
-    }
-
     public void RecordReply(Operation operation, OsdOpReply reply)
     {
         if (reply.Status == OpStatus.OutcomeUnknown)

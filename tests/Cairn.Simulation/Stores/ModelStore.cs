@@ -12,6 +12,7 @@ namespace Cairn.Simulation.Stores;
 public sealed class ModelStore : IObjectCatalog
 {
     private readonly Queue<(ulong Ticket, ImmutableSortedDictionary<PgId, ModelCollection> Content)> _unflushed = new();
+    private readonly Dictionary<(byte[] Older, byte[] Newer), long> _unsharedBytes = [];
     private ImmutableSortedDictionary<PgId, ModelCollection> _durable = ImmutableSortedDictionary<PgId, ModelCollection>.Empty;
     private ulong _lastTicket;
 
@@ -107,12 +108,16 @@ public sealed class ModelStore : IObjectCatalog
         bool[] stored = Find(pg, id)?.IsStored ?? [];
         ulong end = Math.Min((ulong)stored.Length, offset + Math.Min(length, ulong.MaxValue - offset));
         List<StoredRange> found = [];
-        for (ulong at = offset; at < end; at++)
+        for (ulong at = offset; at < end;)
         {
+            int run = stored.AsSpan((int)at..(int)end).IndexOf(!stored[at]);
+            ulong next = run < 0 ? end : at + (ulong)run;
             if (stored[at])
             {
-                StoredRange.Append(found, at, at + 1);
+                StoredRange.Append(found, at, next);
             }
+
+            at = next;
         }
 
         return found;
@@ -133,12 +138,19 @@ public sealed class ModelStore : IObjectCatalog
 
         ModelObject older = collection.Objects[clone], later = collection.Objects[collection.GetNextNewer(clone)];
         List<StoredRange> found = [];
+        bool Differs(int at) =>
+            at < later.Data.Length ? older.Data[at] != later.Data[at] || older.IsStored[at] != later.IsStored[at] : older.IsStored[at];
         for (int at = 0; at < older.Data.Length; at++)
         {
-            bool isIn = at < later.Data.Length;
-            if (older.Data[at] != (isIn ? later.Data[at] : 0) || older.IsStored[at] != (isIn && later.IsStored[at]))
+            int start = at;
+            while (at < older.Data.Length && Differs(at))
             {
-                StoredRange.Append(found, (ulong)at, (ulong)at + 1);
+                at++;
+            }
+
+            if (at > start)
+            {
+                StoredRange.Append(found, (ulong)start, (ulong)at);
             }
         }
 
@@ -149,7 +161,7 @@ public sealed class ModelStore : IObjectCatalog
     {
         ModelCollection collection = Content.GetValueOrDefault(pg) ?? ModelCollection.Empty;
         return collection.Objects.Where(static o => o.Value.Older != 0)
-            .Sum(o => collection.Objects[o.Key.AtSnapshot(o.Value.Older)].CountBytesNotSharedWith(o.Value));
+            .Sum(o => CountUnsharedBytes(collection.Objects[o.Key.AtSnapshot(o.Value.Older)], o.Value));
     }
 
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => Find(pg, id)?.Xattrs.GetValueOrDefault(name);
@@ -178,6 +190,12 @@ public sealed class ModelStore : IObjectCatalog
 
     public IReadOnlyList<KeyValuePair<Eversion, byte[]>> ListLog(PgId pg) =>
         [.. (Content.GetValueOrDefault(pg) ?? ModelCollection.Empty).Log];
+
+    /// <summary>Every report of a PG asks for this, so it is cached by the identity of the data, which is immutable.</summary>
+    private long CountUnsharedBytes(ModelObject older, ModelObject newer) =>
+        _unsharedBytes.TryGetValue((older.Data, newer.Data), out long known)
+            ? known
+            : _unsharedBytes[(older.Data, newer.Data)] = older.CountBytesNotSharedWith(newer);
 
     private ModelObject? Find(PgId pg, ObjectId id) => Content.GetValueOrDefault(pg)?.Objects.GetValueOrDefault(id);
 }

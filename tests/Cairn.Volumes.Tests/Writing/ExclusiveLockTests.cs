@@ -1,4 +1,4 @@
-using Cairn.Client;
+using Cairn.Simulation.Network;
 using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes.Tests.Writing;
@@ -7,48 +7,92 @@ public sealed class ExclusiveLockTests
 {
     /// <summary>The objects of a large volume are queried in chunks, and the lock may be lost between two chunks.</summary>
     [Fact]
-    public async Task Loading_another_chunk_does_not_reacquire_a_lost_lock()
+    public void Loading_another_chunk_does_not_reacquire_a_lost_lock() => Simulate(async world =>
     {
-        FakeLockProvider writers = new();
-        Action onCount = static () => { };
-        long CountObjects()
-        {
-            onCount();
-            return 2 * ObjectBitmap.ChunkObjects;
-        }
+        const long SecondChunk = (long)ObjectBitmap.ChunkObjects * ObjectSize;
+        await using Volume volume = await world.CreateAsync(SecondChunk + ObjectSize);
+        await WriteAsync(volume, 0, 1);
+        world.BlockOsds(world.Process);
+        Task writing = WriteAsync(volume, SecondChunk, 1);
+        await using Volume other = await (await world.AddHostAsync("other")).Pool.OpenAsync("v");
+        await other.AcquireLockAsync();
 
-        ExclusiveLock hold = new(writers, CountObjects, new RetryPolicy(TimeProvider.System));
-        await hold.EnsureAcquiredAsync(0, 0);
-        onCount = hold.MarkLost;
-        await hold.EnsureAcquiredAsync(ObjectBitmap.ChunkObjects, ObjectBitmap.ChunkObjects);
-        Assert.Equal((1, false), (writers.AcquireCount, hold.IsOwner));
-    }
+        world.UnblockAll();
+        await FailsAsync(ErrorCode.VolumeFenced, writing);
+        await FailsAsync(ErrorCode.VolumeFenced, WriteAsync(volume, SecondChunk, 1));
+        Assert.Equal("other", Assert.Single(world.Pool.GetLockOwners(volume.Info)).Host);
+    });
 
     /// <summary>No caller is waiting for it any more, and it would lock out all other clients for the life of the process.</summary>
     [Fact]
-    public async Task A_lock_that_is_being_acquired_when_the_volume_is_closed_is_released()
+    public void A_lock_that_is_being_acquired_when_the_volume_is_closed_is_released() => Simulate(async world =>
     {
-        TaskCompletionSource answering = new();
-        FakeLockProvider writers = new() { ObjectQueryGate = answering.Task };
-        ExclusiveLock hold = new(writers, static () => 1, new RetryPolicy(TimeProvider.System));
-        Task taking = hold.AcquireAsync(null);
-        Task released = hold.ReleaseAsync(mayReconnect: false);
-        Assert.Equal(0, writers.ReleaseCount);
-        answering.SetResult();
-        await Task.WhenAll(taking, released).WaitAsync(VolumeTestContext.Limit);
-        Assert.Equal((1, false), (writers.ReleaseCount, hold.IsOwner));
-    }
+        Volume volume = await world.CreateAsync(ObjectSize);
+        world.Cluster.Network.Block(Address.Monitor, world.Process.Address);
+        _ = volume.AcquireLockAsync();
+        await world.UntilAsync(() => !world.Cluster.Monitor.Map.Namespaces.IsEmpty);
+        Task closing = volume.DisposeAsync().ToTask();
+        await world.DelayAsync(1);
+
+        world.UnblockAll();
+        await closing;
+        Assert.Empty(world.Cluster.Monitor.Map.Namespaces);
+    });
 
     [Fact]
-    public async Task A_lock_that_was_granted_although_a_PG_did_not_respond_is_released()
+    public void A_lock_that_was_granted_although_a_PG_did_not_respond_is_released() => Simulate(async world =>
     {
-        FakeLockProvider writers = new() { Outage = new CairnException(CairnStatus.Unreachable, "PG 1.3 does not answer") };
-        RetryPolicy retryPolicy = new(TimeProvider.System);
-        ExclusiveLock hold = new(writers, static () => 1, retryPolicy);
-        retryPolicy.Cancel();
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => hold.AcquireAsync(null).WaitAsync(VolumeTestContext.Limit));
-        writers.HasOrphanedLock = true;
-        await hold.ReleaseAsync(mayReconnect: false).WaitAsync(VolumeTestContext.Limit);
-        Assert.Equal(1, writers.ReleaseCount);
-    }
+        Volume volume = await world.CreateAsync(ObjectSize);
+        world.BlockOsds(world.Process);
+        Task acquiring = volume.AcquireLockAsync();
+        await world.DelayAsync(1);
+        Assert.Single(world.Pool.GetLockOwners(volume.Info));
+
+        await volume.DisposeAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => acquiring);
+        Assert.Empty(world.Cluster.Monitor.Map.Namespaces);
+    });
+
+    [Fact]
+    public void A_strict_lock_refuses_a_second_writer_until_its_owner_has_died_or_the_lock_is_broken() => Simulate(async world =>
+    {
+        await world.CreateFilledAsync(1, objects: 1);
+        await world.Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = true });
+        VolumeProcess first = await world.AddHostAsync("host1");
+        Volume owner = await first.Pool.OpenAsync("v");
+        await WriteAsync(owner, 0, 2);
+        await using Volume second = await (await world.AddHostAsync("host2")).Pool.OpenAsync("v");
+        await world.DelayAsync(60);
+        await FailsAsync(ErrorCode.VolumeInUse, WriteAsync(second, 0, 3), "host1", "break-lock");
+        await WriteAsync(owner, 0, 4);
+
+        first.Process.Kill();
+        await world.DelayAsync(45);
+        await WriteAsync(second, 0, 5);
+
+        await using Volume third = await world.Pool.OpenAsync("v");
+        await FailsAsync(ErrorCode.VolumeInUse, WriteAsync(third, 0, 6), "host2");
+        await world.Pool.BreakLockAsync("v");
+        await WriteAsync(third, 0, 7);
+        await FailsAsync(ErrorCode.VolumeFenced, WriteAsync(second, 0, 8));
+    });
+
+    /// <summary>Its object map says that the second object does not exist.</summary>
+    [Fact]
+    public void An_owner_that_missed_a_takeover_neither_reads_a_stale_hole_nor_acknowledges_zeroing_it() => Simulate(async world =>
+    {
+        await world.Pool.CreateAsync("v", 2 * ObjectSize, ObjectSize);
+        VolumeProcess host = await world.AddHostAsync("host1");
+        Volume stale = await host.Pool.OpenAsync("v");
+        await WriteAsync(stale, 0, 1);
+        world.BlockMonitors(host.Process);
+        await world.FillAsync(2);
+        await world.DelayAsync(6);
+
+        (Task<byte[]> reading, Task zeroing) = (ReadAllAsync(stale), stale.WriteZeroesAsync(ObjectSize, ObjectSize).ToTask());
+        await world.DelayAsync(2);
+        world.UnblockAll();
+        Assert.Equal(Bytes(2, 2 * ObjectSize), await reading);
+        await FailsAsync(ErrorCode.VolumeFenced, zeroing);
+    });
 }

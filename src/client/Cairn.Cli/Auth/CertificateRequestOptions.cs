@@ -48,7 +48,8 @@ internal sealed class CertificateRequestOptions
 
     public static Option<bool> CreateConfirmOption() =>
         OsdMarkCommands.CreateConfirmOption(
-            "Proceed even if revoking the existing certificates locks out a monitor, a running OSD or this client.");
+            "Proceed even if revoking the existing certificates locks out a monitor, a running OSD, a client that has volumes open, "
+            + "or this client.");
 
     /// <summary>Generates a random join token and registers it with the monitors.</summary>
     /// <exception cref="CliException">The monitors rejected the request.</exception>

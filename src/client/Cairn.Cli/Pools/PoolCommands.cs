@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using Cairn.Cli.Cluster;
+using Cairn.Cli.Osds;
 using Cairn.Cli.Shell;
 using Cairn.Maps;
 using Commands = Cairn.Maps.Commands;
@@ -67,10 +68,17 @@ internal static class PoolCommands
         Argument<string> name = CreateNameArgument();
         Argument<string> confirmName = new("confirm-pool")
             { Description = "Pool name, repeated to confirm that all its objects will be deleted." };
-        return new Command("rm", "Remove a pool and all its objects.") { name, confirmName }.WithAction((cli, ct) =>
-            cli.ExecuteCommandAsync(
-                new Commands.Command { PoolRemove = new Commands.PoolRemove { Name = cli.Get(name), ConfirmName = cli.Get(confirmName) } },
-                ct));
+        Option<bool> confirm = OsdMarkCommands.CreateConfirmOption("Remove the pool even if it contains objects or volumes.");
+        Option<bool> force = new("--force")
+            { Description = "Remove the pool even if volumes are open. Their users get I/O errors. Implies --yes-i-really-mean-it." };
+        return new Command("rm", "Remove a pool and all its objects.") { name, confirmName, confirm, force }.WithAction((cli, ct) =>
+        {
+            Commands.PoolRemove remove = new()
+            {
+                Name = cli.Get(name), ConfirmName = cli.Get(confirmName), Confirm = cli.Get(confirm), Force = cli.Get(force),
+            };
+            return cli.ExecuteCommandAsync(new Commands.Command { PoolRemove = remove }, ct);
+        });
     }
 
     private static Command CreateRenameCommand()

@@ -15,7 +15,7 @@ internal static class CephAliases
         "Cairn has no orchestrator. To set up a host, install the packages and run 'cairn-bootstrap-mon' or 'cairn-bootstrap-osd'; "
         + "the daemons are managed by systemd. See 'cairn host --help'";
 
-    private const string PoolRemovalHint = "use 'cairn pool rm NAME NAME' to remove a pool and all its objects";
+    private const string PoolRemovalHint = "use 'cairn pool rm NAME NAME --yes-i-really-mean-it' to remove a pool and all its objects";
 
     private const string ForcedMaintenanceHint =
         "use 'cairn host maintenance enter HOST --force', which proceeds even if PGs would become inactive or quorum would be lost";
@@ -69,8 +69,8 @@ internal static class CephAliases
         ["osd pool create _ _ _"] = "pool create $1 --pg-num $2",
         ["osd pool create _ _ _ replicated"] = "pool create $1 --pg-num $2",
         ["osd pool create _ _ _ replicated _"] = "pool create $1 --pg-num $2 --rule $4",
-        ["osd pool delete _ _ --yes-i-really-really-mean-it"] = "pool rm $1 $2",
-        ["osd pool rm _ _ --yes-i-really-really-mean-it"] = "pool rm $1 $2",
+        ["osd pool delete _ _ --yes-i-really-really-mean-it"] = "pool rm $1 $2 --yes-i-really-mean-it",
+        ["osd pool rm _ _ --yes-i-really-really-mean-it"] = "pool rm $1 $2 --yes-i-really-mean-it",
         ["osd pool set-quota _ max_bytes _"] = "pool set $1 quota_max_bytes $2",
         ["osd pool set-quota _ max_objects _"] = "pool set $1 quota_max_objects $2",
         ["osd pool get-quota _"] = "pool get $1",
@@ -116,7 +116,6 @@ internal static class CephAliases
 
         ["rbd"] = "volume",
         ["rbd list"] = "volume ls",
-        ["rbd status"] = "volume info",
         ["rbd du"] = "volume info",
         ["rbd map"] = "volume attach",
         ["rbd unmap"] = "volume detach",
@@ -175,9 +174,9 @@ internal static class CephAliases
         ["rbd snap protect"] = "snapshots do not need to be protected; run 'cairn volume clone' directly",
         ["rbd trash mv"] =
             "use 'cairn volume rm POOL/NAME', which keeps the volume in the trash for a week (see --retention) before deleting it",
-        ["rbd export"] = "use 'cairn volume export POOL/NAME FILE'; note that it overwrites an existing file",
-        ["rbd export-diff"] = "use 'cairn volume export POOL/NAME@NEW --from OLD FILE' to export a diff",
-        ["rbd import-diff"] = "use 'cairn volume import FILE POOL/NAME', which also accepts diffs",
+        ["rbd export"] = "use 'cairn volume export POOL/NAME FILE'; note that it replaces an existing file",
+        ["rbd export-diff"] = "use 'cairn volume export-diff POOL/NAME@NEW --from OLD FILE' to export a diff",
+        ["rbd import-diff"] = "use 'cairn volume import-diff FILE POOL/NAME' to apply a diff",
     };
 
     /// <returns>The Cairn equivalent of a Ceph command line, or null if it has none.</returns>

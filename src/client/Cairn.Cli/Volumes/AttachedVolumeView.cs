@@ -1,5 +1,5 @@
 using Cairn.Cli.Shell;
-using Cairn.Hosting.Wire;
+using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes;
 
@@ -12,13 +12,9 @@ namespace Cairn.Cli.Volumes;
 internal sealed record AttachedVolumeView(
     string Volume, string Path, string Device, long Size, bool ReadOnly, bool Shared, string State, string? Code)
 {
-    public static AttachedVolumeView From(AttachedVolume attached)
-    {
-        string state = attached.Problem.Length > 0 ? attached.Problem : "ok";
-        string? code = ErrorCodes.FromNumber(attached.ErrorNumber)?.GetName();
-        return new AttachedVolumeView(
-            attached.Volume, attached.Path, attached.Device, (long)attached.Size, attached.ReadOnly, attached.Shared, state, code);
-    }
+    public static AttachedVolumeView From(VolumeAttachment attached) => new(
+        attached.Volume, attached.Path, attached.Device, attached.Size, attached.IsReadOnly, attached.IsShared,
+        attached.Problem.Length > 0 ? attached.Problem : "ok", attached.ProblemCode);
 
     public static void WriteTable(TextWriter output, IReadOnlyList<AttachedVolumeView> volumes)
     {

@@ -30,6 +30,9 @@ internal static class VolumeArguments
                     + $"1.5TiB or 4096{(isChange ? ", or an increment such as +50G" : "")}"),
     };
 
+    public static Option<bool> CreateForceOption(string description) =>
+        new("--force") { Description = $"{description} Its users are disconnected and get I/O errors." };
+
     /// <summary>Runs a command's body against a pool's volumes.</summary>
     public static async Task WithPoolAsync(Invocation cli, string pool, Func<VolumePool, Task> body, CancellationToken cancellationToken)
     {

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using Cairn.Cli.Shell;
 using Cairn.Cli.Volumes.Snapshots;
-using Cairn.Hosting.Wire;
+using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes;
 
@@ -12,7 +12,6 @@ internal static class VolumeAttachCommands
         "/dev/cairn/vms/db /srv/db ext4 _netdev,nofail,x-systemd.device-timeout=0,x-systemd.requires=cairn-attach@vms-db.service 0 2";
 
     private const string PathDescription = "Volume, as POOL/NAME, or snapshot, as POOL/NAME@SNAPSHOT. A snapshot is always read-only.";
-    private const string Shared = ":shared";
 
     private static readonly TimeSpan NoticeDelay = TimeSpan.FromSeconds(5);
 
@@ -41,17 +40,15 @@ internal static class VolumeAttachCommands
             path, readOnly, breakLock, shared,
         }.WithAction(async (cli, cancellationToken) =>
         {
-            string volume = cli.Get(path).ToString();
-            string name = cli.Get(shared) && !volume.EndsWith(Shared, StringComparison.Ordinal) ? volume + Shared : volume;
-            AttachRequest request = new() { Volume = name, ReadOnly = cli.Get(readOnly), TakeOver = cli.Get(breakLock) };
-            Task<AttachedVolume> response = NbdDaemonClient.CallAsync(
-                daemon => daemon.AttachAsync(request, cancellationToken: cancellationToken), startIfNeeded: true, cancellationToken);
+            VolumeAttachOptions options =
+                new() { IsReadOnly = cli.Get(readOnly), IsShared = cli.Get(shared), BreakLock = cli.Get(breakLock) };
+            Task<VolumeAttachment> response = new VolumeAttacher().AttachAsync(cli.Get(path).ToString(), options, cancellationToken);
             if (await Task.WhenAny(response, Task.Delay(NoticeDelay, cli.Time, cancellationToken)) != response)
             {
                 await cli.Error.WriteLineAsync("cairn: cairn-nbd is waiting for the cluster; see its log for details");
             }
 
-            AttachedVolume attached = await response;
+            VolumeAttachment attached = await response;
             cli.Show(AttachedVolumeView.From(attached), output => output.WriteLine(attached.Path));
         });
     }
@@ -65,22 +62,14 @@ internal static class VolumeAttachCommands
                 "Detach even if the device is in use or the cluster is unreachable. Processes that are using the device get I/O errors.",
         };
         return new Command("detach", "Detach a volume from this host. Unmount it first.") { path, force }.WithAction(
-            (cli, cancellationToken) =>
-        {
-            DetachRequest request = new() { Volume = cli.Get(path).ToString(), Force = cli.Get(force) };
-            return NbdDaemonClient.CallAsync(
-                daemon => daemon.DetachAsync(request, cancellationToken: cancellationToken), startIfNeeded: false, cancellationToken);
-        });
+            (cli, cancellationToken) => new VolumeAttacher().DetachAsync(cli.Get(path).ToString(), cli.Get(force), cancellationToken));
     }
 
     public static Command CreateListAttachedCommand() =>
         new Command("attached", "List the volumes attached to this host.").WithAction(async (cli, cancellationToken) =>
         {
-            ListAttachedReply reply = await NbdDaemonClient.CallAsync(
-                daemon => daemon.ListAttachedAsync(new ListAttachedRequest(), cancellationToken: cancellationToken),
-                startIfNeeded: false,
-                cancellationToken);
-            IReadOnlyList<AttachedVolumeView> volumes = [.. reply.Volumes.Select(AttachedVolumeView.From)];
+            IReadOnlyList<AttachedVolumeView> volumes =
+                [.. (await new VolumeAttacher().ListAsync(cancellationToken)).Select(AttachedVolumeView.From)];
             cli.Show(volumes, output => AttachedVolumeView.WriteTable(output, volumes));
         });
 }

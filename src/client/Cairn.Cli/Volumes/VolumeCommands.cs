@@ -2,8 +2,6 @@ using System.CommandLine;
 using Cairn.Cli.Shell;
 using Cairn.Cli.Volumes.Snapshots;
 using Cairn.Client;
-using Cairn.Maps;
-using Cairn.Objects.Operations;
 using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes;
@@ -12,16 +10,18 @@ namespace Cairn.Cli.Volumes;
 internal static class VolumeCommands
 {
     private static readonly TimeSpan OutageTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan UsageTimeout = TimeSpan.FromSeconds(30);
 
     public static Command Create() => new("volume", "Manage volumes: block devices for virtual machines and hosts.")
     {
         CreateNewVolumeCommand(), CreateListCommand(), CreateInfoCommand(), CreateResizeCommand(), CreateRenameCommand(),
-        CreateSetCommand(),
+        CreateSetCommand(), VolumeStatusCommand.Create(),
         VolumeTrashCommands.CreateRemoveCommand(), VolumeTrashCommands.CreateTrashCommand(), VolumeTrashCommands.CreateBreakLockCommand(),
         VolumeSnapshotCommands.Create(), SnapshotOperationCommands.CreateRestoreCommand(),
         SnapshotOperationCommands.CreateCloneCommand(), SnapshotOperationCommands.CreateFlattenCommand(),
         SnapshotOperationCommands.CreateDiffCommand(),
         VolumeTransferCommands.CreateExportCommand(), VolumeTransferCommands.CreateImportCommand(),
+        VolumeTransferCommands.CreateExportDiffCommand(), VolumeTransferCommands.CreateImportDiffCommand(),
         VolumeAttachCommands.CreateAttachCommand(), VolumeAttachCommands.CreateDetachCommand(),
         VolumeAttachCommands.CreateListAttachedCommand(),
         VolumeServeCommand.Create(), VolumeBenchCommands.Create(),
@@ -67,7 +67,7 @@ internal static class VolumeCommands
                 {
                     List<VolumeInfo> found = await WithOutageTimeoutAsync(
                         cli, name, state, volumes.ListAsync(cancellationToken).ToListAsync(cancellationToken).AsTask(), cancellationToken);
-                    all.AddRange(found.Select(v => VolumeView.From(v, state, volumes.GetLockOwner(v))));
+                    all.AddRange(found.Select(v => VolumeView.From(v, state)));
                 }
                 catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied && cli.Get(pool) is null)
                 {
@@ -97,38 +97,50 @@ internal static class VolumeCommands
                 CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
             VolumePool volumes = await VolumePool.OpenAsync(client, volumePath.Pool, cancellationToken);
             string state = VolumeView.GetPoolIoStatus(client.Map, volumePath.Pool);
-            await using Volume volume = await WithOutageTimeoutAsync(
-                cli, volumePath.Pool, state, volumes.OpenAsync(volumePath.Name, readOnly: true, cancellationToken), cancellationToken);
-            long written = await WithOutageTimeoutAsync(
-                cli, volumePath.Pool, state, GetAllocatedBytesAsync(volume, cancellationToken), cancellationToken);
-            VolumeView view = VolumeView.From(volume.Info, state, volumes.GetLockOwner(volume.Info), written);
-            view = await WithOutageTimeoutAsync(
-                cli, volumePath.Pool, state, AddSnapshotInfoAsync(view, volumes, volume.Info, cancellationToken), cancellationToken);
+            VolumeInfo volume = await WithOutageTimeoutAsync(
+                cli, volumePath.Pool, state, volumes.GetAsync(volumePath.Name, cancellationToken), cancellationToken);
+            TimeSpan timeout = state == VolumeView.OkState ? UsageTimeout : OutageTimeout;
+            IReadOnlyList<SnapshotUsage>? usage = await TryCountAsync(
+                cli, "snapshots", timeout, token => volumes.Snapshots.GetUsageAsync(volume, token).WaitAsync(token), cancellationToken);
+            long? written = VolumeView.IsReadable(volume)
+                ? await TryCountAsync(cli, "volume", timeout, token => GetAllocatedBytesAsync(volumes, volume, token), cancellationToken)
+                : null;
+            VolumeView view = VolumeView.From(volume, state, written) with
+            {
+                Keep = [.. (await volumes.Snapshots.GetRulesAsync(volume, cancellationToken)).Select(static r => r.ToString())],
+                Snapshots = usage is not null
+                    ? [.. usage.Select(static u => SnapshotView.From(u.Snapshot, u.ExclusiveBytes))]
+                    : [.. (await volumes.Snapshots.ListAsync(volume, cancellationToken)).Select(static s => SnapshotView.From(s))],
+            };
             cli.Show(view, view.Write);
         });
     }
 
-    private static async Task<VolumeView> AddSnapshotInfoAsync(
-        VolumeView view, VolumePool volumes, VolumeInfo volume, CancellationToken cancellationToken) => view with
-        {
-            Parent = volume.IsClone ? await volumes.Clones.FindOriginAsync(volume, cancellationToken) : null,
-            Keep = [.. (await volumes.Snapshots.GetRulesAsync(volume.Name, cancellationToken)).Select(static r => r.ToString())],
-            Snapshots =
-            [
-                .. (await volumes.Snapshots.GetUsageAsync(volume.Name, cancellationToken))
-                    .Select(static u => SnapshotView.From(u.Snapshot, u.ExclusiveBytes)),
-            ],
-        };
-
-    private static async Task<long> GetAllocatedBytesAsync(Volume volume, CancellationToken cancellationToken)
+    /// <summary>Counts used space, which needs the OSDs and may take long. Everything else is worth showing without it.</summary>
+    /// <returns>Null if that failed or timed out.</returns>
+    private static async Task<T?> TryCountAsync<T>(
+        Invocation cli, string subject, TimeSpan timeout, Func<CancellationToken, Task<T>> count, CancellationToken cancellationToken)
     {
-        long written = 0;
-        await foreach (VolumeExtent extent in volume.MapAsync(0, volume.Size, cancellationToken))
+        using CancellationTokenSource timer = new(timeout, cli.Time);
+        using CancellationTokenSource linked = CancellationTokenSource.CreateLinkedTokenSource(timer.Token, cancellationToken);
+        try
         {
-            written += extent.IsData ? extent.Length : 0;
+            return await count(linked.Token);
         }
+        catch (Exception e) when (e is CairnException or OperationCanceledException && !cancellationToken.IsCancellationRequested)
+        {
+            string reason = e is CairnException ? e.Message : $"timed out after {UnitFormatter.FormatDuration(timeout)}";
+            await cli.Error.WriteLineAsync($"cairn: cannot count the space used by the {subject}: {reason}");
+            return default;
+        }
+    }
 
-        return written;
+    private static async Task<long?> GetAllocatedBytesAsync(VolumePool volumes, VolumeInfo info, CancellationToken cancellationToken)
+    {
+        await using Volume volume = await volumes.OpenAsync(info, readOnly: true, cancellationToken);
+        return await volume.MapAsync(0, volume.Size, cancellationToken)
+            .AggregateAsync(0L, static (sum, extent) => sum + (extent.IsData ? extent.Length : 0), cancellationToken)
+            .AsTask().WaitAsync(cancellationToken);
     }
 
     /// <summary>Awaits a read from a pool. During an outage the wait has a timeout, so that the user finds out what is wrong.</summary>
@@ -155,15 +167,19 @@ internal static class VolumeCommands
         {
             Description = "Allow the volume to shrink. Data beyond the new size is lost. The volume must not be in use.",
         };
-        return new Command("resize", "Resize a volume. A volume can be grown while it is in use.") { path, size, shrink }.WithAction(
-            (cli, ct) =>
+        Option<bool> force = VolumeArguments.CreateForceOption("Shrink the volume even if it is open.");
+        return new Command("resize", "Resize a volume. A volume can be grown while it is in use.")
+        {
+            path, size, shrink, force,
+        }.WithAction((cli, ct) =>
             WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    long current = cli.Get(size).IsChange ? (await volumes.GetAsync(name, ct)).Size : 0;
-                    VolumeInfo changed = await volumes.ResizeAsync(name, cli.Get(size).ApplyTo(current), cli.Get(shrink), ct);
+                    VolumeInfo current = await volumes.GetAsync(name, ct);
+                    VolumeInfo changed =
+                        await volumes.ResizeAsync(current, cli.Get(size).ApplyTo(current.Size), cli.Get(shrink), cli.Get(force), ct);
                     ShowResult(cli, changed, $"resized volume {changed} to {UnitFormatter.FormatBytes(changed.Size)}");
                 },
                 ct));
@@ -188,8 +204,7 @@ internal static class VolumeCommands
                             "cannot move a volume to another pool by renaming it; "
                             + "copy it with 'cairn volume export' and 'cairn volume import'"),
                     };
-                    await volumes.RenameAsync(name, next, ct);
-                    VolumeInfo changed = await volumes.GetAsync(next, ct);
+                    VolumeInfo changed = await volumes.RenameAsync(name, next, ct);
                     ShowResult(cli, changed, $"renamed volume {volumes.Name}/{name} to {changed}");
                 },
                 ct));
@@ -199,34 +214,48 @@ internal static class VolumeCommands
     {
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
         Argument<string> variable = new("variable")
-            { Description = "Limit to set: iops (operations per second) or bps (bytes per second)." };
-        Argument<string> value = new("value") { Description = "New limit, such as 1000 or 100MiB, or 0 for no limit." };
-        return new Command("set", "Set an I/O limit on a volume, even while it is in use.")
+        {
+            Description = "Setting: iops (operations per second), bps (bytes per second), lock, or label.",
+        };
+        Argument<string> value = new("value")
+        {
+            Description = "For iops and bps, a limit such as 1000 or 100MiB, or 0 for none. For lock, strict to refuse a second writer, or "
+                + "takeover to let it fence the first. For label, KEY=VALUE, or KEY= to remove it.",
+        };
+        return new Command("set", "Set an I/O limit, the lock mode or a label of a volume, even while it is in use.")
         {
             path, variable, value,
         }.WithAction((cli, ct) =>
-            WithVolumePoolAsync(
+        {
+            VolumeSettings settings = ParseSetting(cli.Get(variable), cli.Get(value));
+            return WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    long limit = QuantityParser.ParseBytes(cli.Get(value))
-                        ?? throw new CliException(
-                            ErrorCode.Usage, $"invalid limit '{cli.Get(value)}': expected a value such as 1000 or 100MiB");
-                    VolumeLimits current = (await volumes.GetAsync(name, ct)).Limits;
-                    VolumeInfo changed = await volumes.SetLimitsAsync(
-                        name,
-                        cli.Get(variable) switch
-                        {
-                            "iops" => current with { OperationsPerSecond = limit },
-                            "bps" => current with { BytesPerSecond = limit },
-                            _ => throw new CliException(
-                                ErrorCode.Usage, $"unknown volume setting '{cli.Get(variable)}': expected iops or bps"),
-                        },
-                        ct);
+                    VolumeInfo changed = await volumes.UpdateAsync(name, settings, ct);
                     ShowResult(cli, changed, $"set {cli.Get(variable)} for volume {changed} to {cli.Get(value)}");
                 },
-                ct));
+                ct);
+        });
+    }
+
+    private static VolumeSettings ParseSetting(string variable, string value)
+    {
+        CliException Invalid(string expected) => new(ErrorCode.Usage, $"invalid value '{value}' for {variable}: expected {expected}");
+        long ParseLimit() => QuantityParser.ParseBytes(value) ?? throw Invalid("a limit such as 1000 or 100MiB");
+        return variable switch
+        {
+            "iops" => new VolumeSettings { OperationsPerSecond = ParseLimit() },
+            "bps" => new VolumeSettings { BytesPerSecond = ParseLimit() },
+            "lock" => value is "strict" or "takeover"
+                ? new VolumeSettings { HasStrictLock = value == "strict" }
+                : throw Invalid("strict or takeover"),
+            "label" => value.Split('=', 2) is [{ Length: > 0 } key, var text]
+                ? new VolumeSettings { Labels = new Dictionary<string, string> { [key] = text } }
+                : throw Invalid("KEY=VALUE"),
+            _ => throw new CliException(ErrorCode.Usage, $"unknown volume setting '{variable}': expected iops, bps, lock or label"),
+        };
     }
 
     internal static Task WithVolumePoolAsync(
@@ -235,7 +264,13 @@ internal static class VolumeCommands
 
     internal static void ShowResult(Invocation cli, VolumeInfo volume, string message) =>
         cli.Show(new VolumeChangeView(message, volume.Pool, volume.Name, volume.Id, volume.Size), output => output.WriteLine(message));
+
+    internal static void ShowMessage(Invocation cli, string message) =>
+        cli.Show(new MessageView(message), output => output.WriteLine(message));
 }
+
+/// <summary>The result of a command that has nothing else to report.</summary>
+internal sealed record MessageView(string Message);
 
 /// <summary>The result of a command that changed a volume.</summary>
 internal sealed record VolumeChangeView(string Message, string Pool, string Name, string Id, long Size);

@@ -2,210 +2,171 @@ using System.CommandLine;
 using Cairn.Cli.Objects;
 using Cairn.Cli.Shell;
 using Cairn.Cli.Volumes.Snapshots;
-using Cairn.Cli.Volumes.Transfer;
+using Cairn.Common;
 using Cairn.Volumes;
+using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Cli.Volumes;
 
-/// <summary>`cairn volume export` and `import`: transfer raw images, which all virtualization tools support, and diffs.</summary>
+/// <summary>`cairn volume export` and `import` for raw images, and `export-diff` and `import-diff` for diffs.</summary>
 internal static class VolumeTransferCommands
 {
-    private const int ChunkBytes = 4 << 20;
-    private const int ChunksInFlight = 16;
+    private const string StandardStream = "-";
+
+    private static readonly Argument<SnapshotPath> Source =
+        SnapshotPath.CreateArgument("volume", "Volume or snapshot, as POOL/NAME or POOL/NAME@SNAPSHOT.");
+
+    private static readonly Argument<string> Destination = new("file")
+    {
+        Description = "Destination file or block device, or - for standard output. A file is replaced only when the export is complete.",
+    };
+
+    private static readonly Option<string> From = new("--from")
+    {
+        Description = "Export a diff with only the changes since this snapshot.",
+        HelpName = "SNAPSHOT",
+    };
 
     public static Command CreateExportCommand()
     {
-        Argument<SnapshotPath> path = SnapshotPath.CreateArgument("volume", "Volume or snapshot, as POOL/NAME or POOL/NAME@SNAPSHOT.");
-        Argument<string> file = new("file") { Description = "Destination file or block device, or - for standard output." };
-        Option<string> from = new("--from")
+        Option<bool> diff = new("--diff") { Description = "Export the entire volume in diff format, as 'cairn volume export-diff' does." };
+        return new Command("export", "Export a volume as a sparse raw image. The image is of one instant, even if the volume is in use.")
         {
-            Description =
-                "Export only the changes since this snapshot, in Ceph's \"rbd diff v1\" format, "
-                + "which 'cairn volume import' and 'rbd import-diff' accept.",
-            HelpName = "SNAPSHOT",
-        };
-        Option<bool> diff = new("--diff") { Description = "Export the entire volume in diff format, as the base for incremental diffs." };
-        return new Command("export", "Export a volume as a sparse raw image.")
-        {
-            path, file, from, diff,
-        }.WithAction((cli, ct) =>
-            VolumeCommands.WithVolumePoolAsync(
-                cli,
-                cli.Get(path).Volume,
-                async (volumes, name) =>
-                {
-                    VolumeSnapshot? at = cli.Get(path).Snapshot is { } snapshot
-                        ? await volumes.Snapshots.GetAsync(name, snapshot, ct)
-                        : null;
-                    VolumeSnapshot? since = cli.Get(from) is { } earlier ? await volumes.Snapshots.GetAsync(name, earlier, ct) : null;
-                    if (since is not null && since.Id >= (at?.Id ?? long.MaxValue))
-                    {
-                        throw new CliException(ErrorCode.Usage, $"--from snapshot {since} must be older than {at}");
-                    }
-
-                    await using Volume volume = await SnapshotOperationCommands.OpenVolumeOrSnapshotAsync(volumes, name, at?.Label, ct);
-                    string to = cli.Get(file);
-                    bool isRawImage = since is null && !cli.Get(diff);
-                    TransferView view = await TransferProgress.RunAsync(
-                        cli,
-                        name,
-                        isRawImage ? volume.Size : null,
-                        count => isRawImage
-                            ? ExportAsync(volume, to, count, ct)
-                            : DiffTransfer.ExportAsync(volume, since, at, to, count, ct));
-                    if (to != "-")
-                    {
-                        cli.Show(view, text => text.WriteLine($"exported {view.Summary}"));
-                    }
-                },
-                ct));
+            Source, Destination, From, diff,
+        }.WithAction((cli, ct) => ExportAsync(cli, cli.Get(diff) || cli.Get(From) is not null, ct));
     }
+
+    public static Command CreateExportDiffCommand() => new Command(
+        "export-diff",
+        "Export a volume, or its changes since a snapshot, in Ceph's \"rbd diff v1\" format, "
+        + "which 'cairn volume import-diff' and 'rbd import-diff' accept.")
+    {
+        Source, Destination, From,
+    }.WithAction((cli, ct) => ExportAsync(cli, isDiff: true, ct));
 
     public static Command CreateImportCommand()
     {
-        Argument<string> file = new("file")
-        {
-            Description =
-                "Raw image or diff (from 'export --from'), or - for standard input. A raw image on standard input requires --size.",
-        };
-        file.Validators.Add(static result =>
-        {
-            if (result.Tokens is [{ Value: not "-" and var given }] && Directory.Exists(given))
-            {
-                result.AddError($"{given} is a directory, not an image file; to upload its files as objects, use 'cairn put -r'");
-            }
-        });
-        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument("Volume to create, or to apply the diff to, as POOL/NAME.");
+        Argument<string> file = CreateInputArgument("Raw image or block device, or - for standard input. A pipe requires --size.");
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument("Volume to create, as POOL/NAME.");
         Option<string> size = new("--size")
-            { Description = "Volume size, for example 100G. Default: the size of the file.", HelpName = "BYTES" };
-        return new Command(
-            "import",
-            "Create a volume from a raw image, or apply a diff to a volume. For other image formats, use 'qemu-img convert' over NBD.")
         {
-            file, path, size,
-        }.WithAction((cli, ct) =>
-            VolumeCommands.WithVolumePoolAsync(
+            Description = "Volume size, for example 100G. A pipe must supply exactly this many bytes. Default: the size of the file.",
+            HelpName = "BYTES",
+        };
+        Option<bool> raw = new("--raw") { Description = "Import the input even if it starts like another format, such as qcow2." };
+        Option<bool> force = new("--force") { Description = "Replace an unfinished import of the same name even if it is still running." };
+        return new Command("import", "Create a volume from a raw image. Convert other formats with 'qemu-img convert'.")
+        {
+            file, path, size, raw, force,
+        }.WithAction(async (cli, ct) =>
+        {
+            long? bytes = cli.Get(size) is { } given
+                ? QuantityParser.ParseBytes(given)
+                    ?? throw new CliException(ErrorCode.Usage, $"invalid value '{given}' for --size: expected a size such as 100G")
+                : null;
+            await using Stream input = OpenInput(cli.Get(file));
+            bytes ??= input is FileStream disk ? ExportFileStream.GetDiskSize(disk) : null;
+            VolumeImportOptions options = new() { Size = bytes, SkipFormatCheck = cli.Get(raw), Force = cli.Get(force) };
+            await VolumeCommands.WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    string from = cli.Get(file);
-                    await using PeekableStream input = await PeekableStream.OpenAsync(
-                        from == "-" ? new CancelableInputStream(Console.OpenStandardInput()) : TreeUpload.OpenSourceFile(from),
-                        RbdDiff.Magic.Length,
-                        ct);
-                    if (input.TrySkip(RbdDiff.Magic.Span))
-                    {
-                        TransferView applied = await TransferProgress.RunAsync(
-                            cli, name, null, count => DiffTransfer.ImportAsync(volumes, name, input, count, ct));
-                        cli.Show(applied, text => text.WriteLine($"applied {applied.Summary}"));
-                        return;
-                    }
-
-                    long? length = input.KnownLength;
-                    long bytes = cli.Get(size) is { } given
-                        ? QuantityParser.ParseBytes(given)
-                            ?? throw new CliException(ErrorCode.Usage, $"invalid value '{given}' for --size: expected a size such as 100G")
-                        : length ?? throw new CliException(
-                            ErrorCode.Usage, "--size is required when the image is read from a pipe");
-                    if (bytes < length)
-                    {
-                        throw new CliException(
-                            ErrorCode.InvalidArgument, $"{from} ({length} bytes) does not fit in a volume of {bytes} bytes");
-                    }
-
-                    await volumes.CreateAsync(name, bytes, cancellationToken: ct);
-                    await using Volume volume = await volumes.OpenAsync(name, cancellationToken: ct);
-                    TransferView view = await TransferProgress.RunAsync(cli, name, length, count => ImportAsync(input, volume, count, ct));
-                    cli.Show(view, text => text.WriteLine($"imported {view.Summary}"));
+                    TransferView moved = await TransferProgress.RunAsync(
+                        cli,
+                        name,
+                        input is { CanSeek: true, Length: > 0 } ? input.Length : bytes,
+                        count => volumes.Transfer.ImportAsync(name, input, options, count, ct));
+                    Show(cli, moved, $"imported volume {cli.Get(path)}: {moved.Throughput}");
                 },
-                ct));
+                ct);
+        });
     }
 
-    private static async Task ExportAsync(Volume volume, string to, TransferCounter count, CancellationToken cancellationToken)
+    public static Command CreateImportDiffCommand()
     {
-        await using RawImageWriter output = RawImageWriter.Open(to, volume.Size);
-        await foreach ((byte[]? data, int length) in EnumerateChunksAsync(volume, cancellationToken)
-            .SelectPipelinedAsync(ChunksInFlight, chunk => ReadChunkAsync(volume, chunk, cancellationToken)))
+        Argument<string> file = CreateInputArgument("Diff from 'cairn volume export-diff' or 'rbd export-diff', or - for standard input.");
+        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument("Volume to apply the diff to, as POOL/NAME.");
+        Option<bool> force = VolumeArguments.CreateForceOption("Apply the diff even if the volume is open.");
+        return new Command(
+            "import-diff",
+            "Apply a diff to a volume that matches the diff's base snapshot. A full diff creates the volume. "
+            + "If the diff is invalid, nothing is changed.")
         {
-            await output.WriteAsync(data, length, cancellationToken);
-            count.Report(length);
-        }
-
-        output.Complete();
-        count.RecordFileCompleted();
+            file, path, force,
+        }.WithAction(async (cli, ct) =>
+        {
+            await using Stream input = OpenInput(cli.Get(file));
+            await VolumeCommands.WithVolumePoolAsync(
+                cli,
+                cli.Get(path),
+                async (volumes, name) =>
+                {
+                    DiffImportResult result = null!;
+                    TransferView moved = await TransferProgress.RunAsync(
+                        cli,
+                        name,
+                        null,
+                        async count => result = await volumes.Transfer.ImportDiffAsync(name, input, cli.Get(force), count, ct));
+                    Show(
+                        cli,
+                        moved,
+                        $"applied the diff to volume {result.Volume}: {moved.Throughput}"
+                            + (result.Snapshot is null ? "" : $"; created snapshot {result.Volume}@{result.Snapshot}")
+                            + string.Concat(result.MappedNames.Select(static n =>
+                                $"; snapshot '{PrintableText.Sanitize(n.Key)}' has an invalid name and is called '{n.Value}' here")));
+                },
+                ct);
+        });
     }
 
-    private static async Task<(byte[]? Data, int Length)> ReadChunkAsync(
-        Volume volume, VolumeExtent chunk, CancellationToken cancellationToken)
+    private static Task ExportAsync(Invocation cli, bool isDiff, CancellationToken cancellationToken) => VolumeCommands.WithVolumePoolAsync(
+        cli,
+        cli.Get(Source).Volume,
+        async (volumes, name) =>
+        {
+            (string? snapshot, string path) = (cli.Get(Source).Snapshot, cli.Get(Destination));
+            VolumeInfo volume = snapshot is null
+                ? await volumes.GetAsync(name, cancellationToken)
+                : (await volumes.Snapshots.GetAsync(name, snapshot, cancellationToken)).Volume;
+            snapshot = snapshot is null ? null : $"{volume.SnapshotId}";
+            await using Stream output =
+                path == StandardStream ? new StandardOutput() : ExportFileStream.Open(path, isDiff ? 0 : volume.Size);
+            TransferView moved = await TransferProgress.RunAsync(
+                cli,
+                name,
+                isDiff ? null : volume.Size,
+                count => isDiff
+                    ? volumes.Transfer.ExportDiffAsync(volume, output, cli.Get(From), snapshot, count, cancellationToken)
+                    : volumes.Transfer.ExportAsync(volume, output, snapshot, count, cancellationToken));
+            if (output is ExportFileStream file)
+            {
+                Show(cli, moved, $"exported {volume}: {moved.Throughput}; {(file.Commit() ? "replaced" : "wrote")} {path}");
+            }
+        },
+        cancellationToken);
+
+    private static Argument<string> CreateInputArgument(string description)
     {
-        byte[]? data = chunk.IsData ? new byte[chunk.Length] : null;
-        if (data is not null)
+        Argument<string> file = new("file") { Description = description };
+        file.Validators.Add(static result =>
         {
-            await volume.ReadAsync(chunk.Offset, data, cancellationToken);
-        }
-
-        return (data, (int)chunk.Length);
+            if (result.Tokens is [{ Value: not StandardStream and var given }] && Directory.Exists(given))
+            {
+                result.AddError($"{given} is a directory, not an image file; to upload its files as objects, use 'cairn put -r'");
+            }
+        });
+        return file;
     }
 
-    private static async IAsyncEnumerable<VolumeExtent> EnumerateChunksAsync(
-        Volume volume, [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken)
-    {
-        await foreach (VolumeExtent extent in volume.MapAsync(0, volume.Size, cancellationToken))
-        {
-            for (long at = 0; at < extent.Length; at += ChunkBytes)
-            {
-                yield return extent with { Offset = extent.Offset + at, Length = Math.Min(ChunkBytes, extent.Length - at) };
-            }
-        }
-    }
+    private static Stream OpenInput(string path) => path != StandardStream ? TreeUpload.OpenSourceFile(path)
+        : FileModeInfo.FromPath("/dev/stdin") is { IsRegularFile: true }
+            ? new FileStream(new SafeFileHandle(0, ownsHandle: false), FileAccess.Read, bufferSize: 0)
+        : new CancelableInputStream(Console.OpenStandardInput());
 
-    private static async Task ImportAsync(Stream input, Volume volume, TransferCounter count, CancellationToken cancellationToken)
-    {
-        await foreach (int written in EnumerateChunksAsync(input, cancellationToken).SelectPipelinedAsync(ChunksInFlight, async chunk =>
-        {
-            if (chunk.Offset + chunk.Data.Length > volume.Size)
-            {
-                throw new CliException(
-                    ErrorCode.InvalidArgument,
-                    $"the input is larger than the volume ({volume.Size} bytes) and was only partially imported");
-            }
-
-            // A new volume already reads as zeros, so leading and trailing zeros need not be stored.
-            int first = chunk.Data.Span.IndexOfAnyExcept((byte)0);
-            if (first >= 0)
-            {
-                int last = chunk.Data.Span.LastIndexOfAnyExcept((byte)0);
-                (int from, int to) =
-                    (first & -VolumePool.BlockBytes, Math.Min(chunk.Data.Length, (last & -VolumePool.BlockBytes) + VolumePool.BlockBytes));
-                await volume.WriteAsync(chunk.Offset + from, chunk.Data[from..to], cancellationToken);
-            }
-
-            return chunk.Data.Length;
-        }))
-        {
-            count.Report(written);
-        }
-
-        count.RecordFileCompleted();
-    }
-
-    private static async IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> EnumerateChunksAsync(
-        Stream input, [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken)
-    {
-        for (long offset = 0; ; offset += ChunkBytes)
-        {
-            byte[] data = new byte[ChunkBytes];
-            int read = await input.ReadAtLeastAsync(data, ChunkBytes, throwOnEndOfStream: false, cancellationToken);
-            if (read > 0)
-            {
-                yield return (offset, data.AsMemory(0, read));
-            }
-
-            if (read < ChunkBytes)
-            {
-                yield break;
-            }
-        }
-    }
+    private static void Show(Invocation cli, TransferView moved, string message) =>
+        cli.Show(new VolumeTransferView(message, moved.Bytes, moved.Seconds), output => output.WriteLine(message));
 }
+
+/// <summary>The result of an export or an import.</summary>
+internal sealed record VolumeTransferView(string Message, long Bytes, double Seconds);

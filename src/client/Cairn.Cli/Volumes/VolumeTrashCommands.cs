@@ -12,20 +12,23 @@ internal static class VolumeTrashCommands
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
         Option<TimeSpan> retention = ArgumentFactory.CreateDurationOption(
             "--retention", "Time to keep the volume in the trash; 0s deletes it immediately. Default: 7d.", "7d");
+        Option<bool> force = VolumeArguments.CreateForceOption("Remove the volume even if it or one of its snapshots is open.");
         return new Command("rm", "Move a volume to the trash. By default, it can be restored for 7 days.")
         {
-            path, retention,
+            path, retention, force,
         }.WithAction((cli, ct) =>
             VolumeCommands.WithVolumePoolAsync(
                 cli,
                 cli.Get(path),
                 async (volumes, name) =>
                 {
-                    await volumes.RemoveAsync(name, cli.Get(retention), ct);
-                    cli.Output.WriteLine(cli.Get(retention) > TimeSpan.Zero
-                        ? $"moved volume {cli.Get(path)} to the trash; run 'cairn volume trash restore {cli.Get(path)}' within "
+                    VolumeInfo volume = await volumes.GetAsync(name, ct);
+                    await volumes.RemoveAsync(volume, cli.Get(retention), cli.Get(force), ct);
+                    string message = cli.Get(retention) > TimeSpan.Zero && volume.Operation != VolumeOperation.Import
+                        ? $"moved volume {volume} to the trash; run 'cairn volume trash restore {volume}' within "
                             + $"{UnitFormatter.FormatDuration(cli.Get(retention))} to restore it"
-                        : $"removed volume {cli.Get(path)}");
+                        : $"removed volume {volume}";
+                    VolumeCommands.ShowResult(cli, volume, message);
                 },
                 ct));
     }
@@ -33,22 +36,45 @@ internal static class VolumeTrashCommands
     public static Command CreateBreakLockCommand()
     {
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
+        Option<string> host = new("--host")
+        {
+            Description = "Instead, disconnect all readers and writers of one host, and leave other hosts alone. "
+                + "Specify a host or client name as shown by 'cairn volume status'.",
+            HelpName = "NAME",
+        };
         return new Command(
             "break-lock",
             "Break a volume's exclusive lock, for example after the owner's host has failed. The owner is fenced, and the next writer "
             + "acquires the lock. If the volume is not locked, this command instead restores access for clients that were rejected because "
             + "another client wrote to the volume.")
         {
-            path,
-        }.WithAction((cli, ct) => VolumeCommands.WithVolumePoolAsync(
-            cli,
-            cli.Get(path),
-            async (volumes, name) =>
-            {
-                await volumes.ReleaseAsync(name, ct);
-                cli.Output.WriteLine($"broke the lock on volume {cli.Get(path)}");
-            },
-            ct));
+            path, host,
+        }.WithAction((cli, ct) => cli.Get(host) is ""
+            ? throw new CliException(ErrorCode.Usage, "--host requires a host or client name")
+            : VolumeCommands.WithVolumePoolAsync(
+                cli,
+                cli.Get(path),
+                async (volumes, name) =>
+                {
+                    VolumeInfo volume = await volumes.GetAsync(name, ct);
+                    if (cli.Get(host) is { } fenced)
+                    {
+                        int handles = await volumes.FenceAsync(volume, fenced, ct);
+                        string users = string.Join(", ", volume.Users.Select(static u => u.Host).Distinct());
+                        string note = handles > 0 || users.Length == 0 ? "" : $"; check the name, because the volume is open on {users}";
+                        VolumeCommands.ShowResult(
+                            cli, volume, $"fenced {fenced} from volume {volume} ({UnitFormatter.Pluralize(handles, "open handle")}){note}");
+                        return;
+                    }
+
+                    bool isLocked = volumes.GetLockOwners(volume).Count > 0;
+                    await volumes.BreakLockAsync(volume, ct);
+                    VolumeCommands.ShowResult(
+                        cli,
+                        volume,
+                        isLocked ? $"broke the lock on volume {volume}" : $"volume {volume} is not locked; former clients may reconnect");
+                },
+                ct));
     }
 
     public static Command CreateTrashCommand() =>
@@ -61,16 +87,15 @@ internal static class VolumeTrashCommands
             VolumeArguments.WithPoolAsync(
                 cli,
                 cli.Get(pool),
-                volumes =>
+                async volumes =>
                 {
                     IReadOnlyList<TrashEntryView> trash =
                     [
-                        .. volumes.Trash.Volumes.Select(static t => new TrashEntryView(
+                        .. (await volumes.Trash.ListAsync(ct)).OrderBy(static t => t.Removed).Select(static t => new TrashEntryView(
                             t.Volume.Pool, t.Volume.Name, t.Volume.Id, t.Volume.Size, t.Removed.ToUnixTimeMilliseconds(),
                             t.IsBeingDeleted)),
                     ];
                     cli.Show(trash, output => TrashEntryView.WriteTable(output, trash));
-                    return Task.CompletedTask;
                 },
                 ct));
     }
@@ -106,7 +131,7 @@ internal static class VolumeTrashCommands
                 async (volumes, name) =>
                 {
                     await volumes.Trash.PurgeAsync(name, ct);
-                    cli.Output.WriteLine($"deleting the data of {cli.Get(path)} in the background");
+                    VolumeCommands.ShowMessage(cli, $"deleting the data of {cli.Get(path)} in the background");
                 },
                 ct));
     }

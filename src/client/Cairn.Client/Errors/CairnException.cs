@@ -21,6 +21,14 @@ public class CairnException : IOException
         ErrorCode = (inner as IHasErrorCode)?.Code ?? StatusExceptionFactory.ToErrorCode(status);
     }
 
+    /// <summary>Creates the exception with a more specific code, for libraries that build on this one.</summary>
+    /// <param name="status">The error code.</param>
+    /// <param name="code">See <see cref="Code"/>. An unknown code is ignored.</param>
+    /// <param name="message">The error message.</param>
+    /// <param name="inner">The exception that caused this one.</param>
+    protected CairnException(CairnStatus status, string code, string message, Exception? inner)
+        : this(status, message, inner) => ErrorCode = ErrorCodes.FromName(code) ?? ErrorCode;
+
     internal CairnException(OpStatus status, string message, Exception? inner = null)
         : this((CairnStatus)status, message, inner)
     {

@@ -3,7 +3,8 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client;
 
 /// <summary>
-/// This client may not write to the volume, because it has not acquired the lock or another client has taken it over. The write was
-/// rejected and will never be applied. However, if it was sent more than once, an earlier attempt may have been applied.
+/// The operation was not applied, because another process owns the namespace's lock, or because the volume has changed since the epoch of
+/// the context (see <see cref="PoolContext.AsOfEpoch"/>).
 /// </summary>
-internal sealed class FencedException(string message) : CairnException(OpStatus.Fenced, message);
+/// <param name="message">The error message.</param>
+public sealed class FencedException(string message) : CairnException(OpStatus.Fenced, message);

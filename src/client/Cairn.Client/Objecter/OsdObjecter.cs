@@ -86,8 +86,9 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
     /// <summary>Submits an operation on a PG.</summary>
     public ValueTask<OpResponse> SubmitAsync(
-        PoolHandle pool, PgId pg, IReadOnlyList<ObjectOp> steps, Func<PendingOp, string> describe, CancellationToken cancellationToken) =>
-        SubmitAsync(new PendingOp(pool.Id, null, pg, steps, describe) { PoolIdentity = pool.Identity }, cancellationToken);
+        PoolHandle pool, PgId pg, IReadOnlyList<ObjectOp> steps, Func<PendingOp, string> describe, CancellationToken cancellationToken,
+        Epoch startEpoch = default) => SubmitAsync(
+        new PendingOp(pool.Id, null, pg, steps, describe) { PoolIdentity = pool.Identity, StartEpoch = startEpoch }, cancellationToken);
 
     /// <summary>Waits for a map of at least this epoch, and returns it.</summary>
     public async Task<OsdMap> WaitForMapAsync(Epoch epoch, CancellationToken cancellationToken)

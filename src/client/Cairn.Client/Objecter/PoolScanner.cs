@@ -8,7 +8,7 @@ using Cairn.Objects.Operations;
 namespace Cairn.Client.Objecter;
 
 /// <summary>Sends a query to every PG of a pool. A pool has no central index of its objects, so only the PGs know them.</summary>
-internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string nspace, ulong snapshot)
+internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string nspace, ulong snapshot, Epoch startEpoch)
 {
     /// <summary>Lists objects PG by PG, one page at a time.</summary>
     /// <param name="createStep">Creates the step that requests the page after a given object.</param>
@@ -73,7 +73,8 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
                 pg,
                 [new FindObjectsOp(nspace, [.. batch.Select(i => names[i])]) { Snapshot = snapshot }],
                 op => $"pg {op.FixedPg} of pool '{pool.Name}'",
-                cancellationToken).NoContext();
+                cancellationToken,
+                startEpoch).NoContext();
             ReadOnlyMemory<byte> bits = response.Reply.Results[0].Data;
             lock (exists)
             {
@@ -91,7 +92,7 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
     private async Task<StepResult> ListPageAsync(PgId pg, ObjectOp list, CancellationToken cancellationToken)
     {
         using OpResponse response = await objecter.SubmitAsync(
-            pool, pg, [list], op => $"pg {op.FixedPg} of pool '{pool.Name}'", cancellationToken).NoContext();
+            pool, pg, [list], op => $"pg {op.FixedPg} of pool '{pool.Name}'", cancellationToken, startEpoch).NoContext();
         return response.Reply.Results[0];
     }
 

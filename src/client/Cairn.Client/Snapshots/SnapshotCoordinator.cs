@@ -21,6 +21,9 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
 
     private readonly NamespaceId[] _ids = [.. namespaces.Select(static n => new NamespaceId(n.PoolId, n.Namespace))];
 
+    /// <summary>Replaces the commands that create and remove the snapshot.</summary>
+    public (Func<CancellationToken, Task<long>> Create, Func<long, CancellationToken, Task> Discard)? Commands { get; init; }
+
     public async Task<Snapshot> CreateSnapshotAsync(CancellationToken cancellationToken)
     {
         for (int attempt = 0; attempt < MaxAttempts; attempt++)
@@ -115,12 +118,23 @@ internal sealed class SnapshotCoordinator(IMonitorCommandClient monitors, OsdObj
 
     private async Task<ulong> SubmitCreateCommandAsync(CancellationToken cancellationToken)
     {
+        if (Commands is { } own)
+        {
+            return (ulong)await own.Create(cancellationToken).NoContext();
+        }
+
         Command create = new() { SnapshotCreate = new SnapshotCreate { Namespaces = { namespaces.Select(static n => n.WireName) } } };
         return (await monitors.SubmitCommandAsync(create, cancellationToken).NoContext()).Snapshot;
     }
 
     private async Task RemoveSnapshotAsync(ulong id, CancellationToken cancellationToken)
     {
+        if (Commands is { } own && id != 0)
+        {
+            await own.Discard((long)id, cancellationToken).NoContext();
+            return;
+        }
+
         foreach (PoolContext context in id == 0 ? [] : namespaces)
         {
             Command remove = new() { SnapshotRemove = new SnapshotRemove { Namespace = context.WireName, Snapshots = { id } } };

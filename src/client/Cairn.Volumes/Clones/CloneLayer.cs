@@ -2,8 +2,6 @@ using System.Collections;
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Cairn.Client;
-using Cairn.Objects.Operations;
-using Cairn.Volumes.Directory;
 using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes.Clones;
@@ -14,7 +12,8 @@ namespace Cairn.Volumes.Clones;
 /// from the parent, and a discard leaves an empty object. No object is removed while the volume is open, because other clients may still
 /// read it as a clone after the last object has been copied up.
 /// </remarks>
-internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLock exclusiveLock)
+/// <param name="flattener">Flattens the clone while it is being written, or null.</param>
+internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLock exclusiveLock, Flattener? flattener)
 {
     /// <summary>
     /// A shorter run of zeros between two data extents is written with them, because each separate extent also has a cost.
@@ -35,29 +34,19 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
     /// </summary>
     private readonly ObjectBitmap _owned = new();
 
-    /// <summary>Determines which of these objects exist in the volume itself or are inherited from its parent.</summary>
-    public async Task<BitArray> FindOwnOrInheritedObjectsAsync(long first, int count)
-    {
-        BitArray found = await exclusiveLock.FindObjectsAsync(first, count).NoContext();
-        if (volume.Parent is { } parent)
-        {
-            await foreach (long number in parent.ListObjectsAsync(first, first + count).NoContext())
-            {
-                found[(int)(number - first)] = true;
-            }
-        }
+    public ParentLayer Parent => parent;
 
-        return found;
-    }
+    /// <summary>Stops the background flattening, and waits until it has stopped.</summary>
+    public Task StopFlatteningAsync() => flattener?.StopAsync() ?? Task.CompletedTask;
 
     /// <summary>Copies up the parent's data for an object, unless the clone already has the object.</summary>
-    /// <param name="isHint">See <see cref="Volume.ModifyObjectAsync(long, IReadOnlyList{ObjectOp}, bool)"/>.</param>
+    /// <param name="isHint">See <see cref="Volume.ModifyObjectAsync"/>.</param>
     /// <returns>True if the object was copied up.</returns>
     public async ValueTask<bool> CopyUpAsync(long number, bool isHint = false)
     {
         bool didCopy = false;
         await exclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
-        while (!IsCopiedUp(number) && await volume.Parent!.HasObjectAsync(number).NoContext())
+        while (!IsCopiedUp(number) && await parent.HasObjectAsync(number).NoContext())
         {
             TaskCompletionSource completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
             Task first = _pendingCopyUps.GetOrAdd(number, completion.Task);
@@ -84,37 +73,38 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     public async ValueTask WriteWithCopyUpAsync(long offset, ReadOnlyMemory<byte> data)
     {
-        volume.Flattener?.Start(volume);
+        flattener?.Start(this);
         long number = offset >> _shift;
         bool coversObject = volume.GetOffsetInObject(offset) == 0
-            && offset + data.Length >= Math.Min((number + 1) << _shift, volume.Parent!.Size);
+            && offset + data.Length >= Math.Min((number + 1) << _shift, parent.Size);
         if (!coversObject)
         {
             await CopyUpAsync(number).NoContext();
         }
 
-        await volume.ModifyObjectAsync(number, new WriteOp((ulong)volume.GetOffsetInObject(offset), data)).NoContext();
+        await volume.ModifyObjectAsync(number, new ObjectOperation().Write(volume.GetOffsetInObject(offset), data)).NoContext();
         MarkCopiedUp(number); // Only after success: if the write had failed, the parent's data would still need a copy-up.
     }
 
     /// <summary>Lists the objects in a range that the clone has or inherits from its parent.</summary>
-    public async IAsyncEnumerable<long> ListOwnOrInheritedObjectsAsync(ParentLayer parent, long offset, long end)
+    /// <param name="to">The end of the range, exclusive.</param>
+    public async IAsyncEnumerable<long> ListOwnOrInheritedObjectsAsync(long next, long to)
     {
-        (long next, long to) = (offset >> _shift, volume.CountObjects(end));
-        await foreach (long parentObject in parent.ListObjectsAsync(next, to).NoContext())
+        await foreach (long inherited in parent.ListObjectsAsync(next, to).NoContext())
         {
-            for (; (next = exclusiveLock.Objects.FindNext(next, parentObject)) < parentObject; next++)
+            await foreach (long own in exclusiveLock.ListExistingObjectsAsync(next, inherited).NoContext())
             {
-                yield return next;
+                yield return own;
             }
 
-            yield return parentObject;
-            next = parentObject + 1;
+            await exclusiveLock.EnsureAcquiredAsync(inherited, inherited).NoContext();
+            yield return inherited;
+            next = inherited + 1;
         }
 
-        for (; (next = exclusiveLock.Objects.FindNext(next, to)) < to; next++)
+        await foreach (long own in exclusiveLock.ListExistingObjectsAsync(next, to).NoContext())
         {
-            yield return next;
+            yield return own;
         }
     }
 
@@ -126,17 +116,17 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
     /// <returns>False if the parent has no data there. The caller then clears the object as in any other volume.</returns>
     public async ValueTask<bool> TryZeroInheritedRangeAsync(long number, long from, long to, bool isHint)
     {
-        if (volume.Parent is not { } parent || !await parent.HasObjectAsync(number).NoContext())
+        if (!await parent.HasObjectAsync(number).NoContext())
         {
             return false;
         }
 
-        volume.Flattener?.Start(volume);
+        flattener?.Start(this);
         long start = number << _shift;
         bool coversObject = from <= start && to >= start + volume.Info.ObjectSize;
         if (coversObject)
         {
-            await volume.ModifyObjectAsync(number, new WriteFullOp(default), isHint).NoContext();
+            await volume.ModifyObjectAsync(number, new ObjectOperation().WriteFull(default), isHint).NoContext();
             MarkCopiedUp(number);
         }
         else
@@ -144,7 +134,7 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
             await CopyUpAsync(number, isHint).NoContext();
             from = Math.Max(from, start);
             to = Math.Min(to, start + volume.Info.ObjectSize);
-            await volume.ModifyObjectAsync(number, new ZeroOp((ulong)(from - start), (ulong)(to - from)), isHint).NoContext();
+            await volume.ModifyObjectAsync(number, new ObjectOperation().Zero(from - start, to - from), isHint).NoContext();
         }
 
         return true;
@@ -163,27 +153,10 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
         _owned.Add(number);
     }
 
-    /// <summary>
-    /// Checks whether the object exists by querying it directly. The reply waits until the PG's primary has the object or knows that it was
-    /// removed.
-    /// </summary>
-    public async Task<bool> HasObjectAsync(long number)
-    {
-        try
-        {
-            await objects.StatAsync(VolumeNames.GetObjectName(number)).NoContext();
-            return true;
-        }
-        catch (ObjectNotFoundException)
-        {
-            return false;
-        }
-    }
-
     /// <returns>False if the clone already had the object.</returns>
     private async Task<bool> CopyUpCoreAsync(long number, bool isHint)
     {
-        if (exclusiveLock.Objects.MayExist(number) && await HasObjectAsync(number).NoContext())
+        if (exclusiveLock.Objects.MayExist(number) && await volume.Changes.GetObjectSizeAsync(number).NoContext() is not null)
         {
             MarkCopiedUp(number);
             return false;
@@ -193,12 +166,11 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
         try
         {
             // The buffer is returned to its pool only after it has been sent. After an error, it may still be in use.
-            ObjectChunk chunk = await volume.Parent!.ReadAsync(number << _shift, volume.Info.ObjectSize).NoContext();
+            ObjectChunk chunk = await parent.ReadAsync(number << _shift, volume.Info.ObjectSize).NoContext();
             try
             {
                 // An earlier attempt, or a full-object write, may be in flight. In that case this copy-up must have no effect.
-                await volume.ModifyObjectAsync(
-                    number, [new CreateOp(Exclusive: true), .. BuildSparseWrites(chunk.Data)], isHint).NoContext();
+                await volume.ModifyObjectAsync(number, BuildCopyUp(chunk.Data), isHint).NoContext();
             }
             catch (ObjectExistsException)
             {
@@ -215,15 +187,16 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
         return true;
     }
 
-    /// <summary>Returns the writes that fill an empty object with this data, skipping long runs of zeros.</summary>
-    private static IEnumerable<ObjectOp> BuildSparseWrites(ReadOnlyMemory<byte> data)
+    /// <summary>Returns the operation that creates an object with this data, skipping long runs of zeros.</summary>
+    private static ObjectOperation BuildCopyUp(ReadOnlyMemory<byte> data)
     {
+        ObjectOperation create = new ObjectOperation().Create(exclusive: true);
         for (int at = 0; at < data.Length;)
         {
             int first = data.Span[at..].IndexOfAnyExcept((byte)0);
             if (first < 0)
             {
-                yield break;
+                break;
             }
 
             int start = (at + first) & -Volume.SectorBytes;
@@ -235,8 +208,10 @@ internal sealed class CloneLayer(Volume volume, PoolContext objects, ExclusiveLo
             }
             while (end < data.Length && data.Span[end..Math.Min(data.Length, end + MinGapBytes)].ContainsAnyExcept((byte)0));
 
-            yield return new WriteOp((ulong)start, data[start..end]);
+            create.Write(start, data[start..end]);
             at = end;
         }
+
+        return create;
     }
 }

@@ -1,4 +1,5 @@
 using Cairn.Client;
+using Cairn.Maps.Volumes;
 
 namespace Cairn.Volumes.Clones;
 
@@ -6,8 +7,7 @@ namespace Cairn.Volumes.Clones;
 /// Flattens a cloned volume while it is in use. It copies up one object at a time and then pauses four times as long as the copy took, so
 /// the busier the cluster is, the more it yields to other clients.
 /// </summary>
-/// <param name="detachParent">Called when the clone no longer needs anything from its parent.</param>
-internal sealed class Flattener(TimeProvider time, Func<CancellationToken, Task> detachParent)
+internal sealed class Flattener(Volume volume, TimeProvider time)
 {
     private const int PauseFactor = 4;
 
@@ -19,37 +19,37 @@ internal sealed class Flattener(TimeProvider time, Func<CancellationToken, Task>
     private int _hasStarted;
 
     /// <summary>Starts flattening, unless it has already started. This process must own the volume's exclusive lock.</summary>
-    public void Start(Volume volume)
+    public void Start(CloneLayer clone)
     {
         if (Volatile.Read(ref _hasStarted) == 0 && Interlocked.Exchange(ref _hasStarted, 1) == 0)
         {
-            _ = RunAsync(volume);
+            _ = RunAsync(clone);
         }
     }
 
     /// <summary>Stops flattening and waits until it has stopped. Flattening resumes the next time the volume is opened.</summary>
     public async Task StopAsync()
     {
-        await _stopping.CancelAsync().NoContext();
+        await _stopping.CancelNoContext();
         if (Interlocked.Exchange(ref _hasStarted, 1) == 1)
         {
             await _stopped.Task.NoContext();
         }
     }
 
-    private async Task RunAsync(Volume volume)
+    private async Task RunAsync(CloneLayer clone)
     {
-        await Task.Yield();
+        await YieldNoContext();
         try
         {
-            while (!await TryFlattenAsync(volume).NoContext())
+            while (!await TryFlattenAsync(clone).NoContext() && !volume.Lost.IsCompleted)
             {
                 await Task.Delay(RetryDelay, time, _stopping.Token).NoContext();
             }
         }
-        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException or VolumeException)
+        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
         {
-            // The volume was closed, or another process has taken it over.
+            // The volume was closed.
         }
         finally
         {
@@ -58,21 +58,21 @@ internal sealed class Flattener(TimeProvider time, Func<CancellationToken, Task>
     }
 
     /// <returns>False if the cluster is currently unable to complete it.</returns>
-    private async Task<bool> TryFlattenAsync(Volume volume)
+    private async Task<bool> TryFlattenAsync(CloneLayer clone)
     {
         try
         {
-            await foreach (long number in volume.Parent!.ListObjectsAsync(0, long.MaxValue, _stopping.Token).NoContext())
+            await foreach (long number in clone.Parent.ListObjectsAsync(0, long.MaxValue, _stopping.Token).NoContext())
             {
                 long start = time.GetTimestamp();
-                if (await volume.CloneLayer.CopyUpAsync(number).NoContext())
+                if (await clone.CopyUpAsync(number).NoContext())
                 {
                     TimeSpan pause = time.GetElapsedTime(start) * PauseFactor;
                     await Task.Delay(pause > MinPause ? pause : MinPause, time, _stopping.Token).NoContext();
                 }
             }
 
-            await detachParent(_stopping.Token).NoContext();
+            await volume.FinishJobAsync(VolumeJobKind.Flatten, _stopping.Token).NoContext();
             return true;
         }
         catch (CairnException)

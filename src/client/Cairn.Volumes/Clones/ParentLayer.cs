@@ -1,3 +1,4 @@
+using System.Collections;
 using System.Runtime.CompilerServices;
 using Cairn.Volumes.Writing;
 
@@ -7,25 +8,20 @@ namespace Cairn.Volumes.Clones;
 /// The data that a cloned volume exposes where it has no object of its own: its parent snapshot. That data is immutable, so everything
 /// learned about it can be cached permanently.
 /// </summary>
-/// <param name="parent">The parent, opened at the snapshot. This object disposes it.</param>
+/// <param name="parent">The parent, opened at the snapshot.</param>
 /// <param name="overlap">The parent overlap. The clone exposes none of the parent's data beyond this many bytes.</param>
-internal sealed class ParentLayer(Volume parent, long overlap) : IAsyncDisposable
+internal sealed class ParentLayer(Volume parent, long overlap)
 {
     private readonly ObjectBitmap _objects = new();
     private readonly SemaphoreSlim _queryLock = new(1, 1);
     private readonly int _shift = int.Log2(parent.Info.ObjectSize);
 
-    private long _size = overlap;
+    public Volume Volume => parent;
 
-    public long Size => Volatile.Read(ref _size);
+    public long Size => overlap;
 
     /// <summary>The number of the clone's objects that the parent overlap covers.</summary>
     public long Objects => (Size + (1L << _shift) - 1) >> _shift;
-
-    /// <summary>
-    /// Detaches the parent once the clone has been flattened. From then on, an object that the clone lacks has been removed.
-    /// </summary>
-    public void Detach() => Volatile.Write(ref _size, 0);
 
     /// <summary>
     /// Whether the parent has data for this object of the clone. An object that only masks a grandparent's data also counts.
@@ -84,8 +80,6 @@ internal sealed class ParentLayer(Volume parent, long overlap) : IAsyncDisposabl
         }
     }
 
-    public ValueTask DisposeAsync() => parent.DisposeAsync();
-
     private async Task<bool> QueryObjectAsync(long number)
     {
         await _queryLock.WaitAsync().NoContext();
@@ -96,7 +90,16 @@ internal sealed class ParentLayer(Volume parent, long overlap) : IAsyncDisposabl
                 int chunk = ObjectBitmap.GetChunkIndex(number);
                 long start = (long)chunk * ObjectBitmap.ChunkObjects;
                 int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
-                _objects.LoadChunk(chunk, await parent.CloneLayer.FindOwnOrInheritedObjectsAsync(start, count).NoContext());
+                BitArray found =
+                    await parent.QueryAsync(view => view.Objects.FindObjectsAsync(ObjectNames.GetRange(start, count))).NoContext();
+                IAsyncEnumerable<long> inheritedObjects =
+                    parent.View.Parent?.ListObjectsAsync(start, start + count) ?? AsyncEnumerable.Empty<long>();
+                await foreach (long inherited in inheritedObjects.NoContext())
+                {
+                    found[(int)(inherited - start)] = true;
+                }
+
+                _objects.LoadChunk(chunk, found);
             }
 
             return _objects.MayExist(number);

@@ -2,7 +2,7 @@ using System.Collections;
 using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Objects;
-using Cairn.Volumes.Directory;
+using Cairn.Volumes.Clones;
 using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes.Extents;
@@ -10,7 +10,7 @@ namespace Cairn.Volumes.Extents;
 /// <summary>
 /// Determines which ranges of a volume contain data. Where a cloned volume has no object of its own, it queries the parent.
 /// </summary>
-internal sealed class ExtentMapper(Volume volume, PoolContext data, ExclusiveLock exclusiveLock)
+internal sealed class ExtentMapper(Volume volume)
 {
     /// <summary>The number of objects that are mapped concurrently.</summary>
     public const int MapBatchSize = 256;
@@ -28,21 +28,32 @@ internal sealed class ExtentMapper(Volume volume, PoolContext data, ExclusiveLoc
         ArgumentOutOfRangeException.ThrowIfNegative(length);
         long end = Math.Min(offset + length, volume.Size);
         VolumeExtent last = new(offset, 0, false);
-        BitArray exists = new(0);
-        for (long first = offset >> _shift, found = first;
-            offset < end;
-            offset = Math.Min(end, ((offset >> _shift) + MapBatchSize) << _shift))
+        (ParentLayer? Parent, long First, BitArray Exists) found = (null, 0, new BitArray(0));
+        long[]? listed = volume.View.Parent is null && (end - offset) >> _shift > ObjectBitmap.MaxProbedObjects
+            ? await volume.Changes.ListOwnChangedObjectsAsync(null, cancellationToken).NoContext()
+            : null;
+        for (long next; offset < end; offset = next)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            long next = Math.Min(end, ((offset >> _shift) + MapBatchSize) << _shift);
-            if (((next - 1) >> _shift) >= found)
-            {
-                first = offset >> _shift;
-                found = Math.Min(((end - 1) >> _shift) + 1, first + FindBatchSize);
-                exists = await exclusiveLock.FindObjectsAsync(first, (int)(found - first)).NoContext();
-            }
+            int index = listed is null ? 0 : Array.BinarySearch(listed, offset >> _shift);
+            long batchEnd = index >= 0 ? ((offset >> _shift) + MapBatchSize) << _shift
+                : ~index < listed!.Length ? listed[~index] << _shift
+                : end;
+            next = Math.Min(end, batchEnd);
+            IEnumerable<VolumeExtent> batch = index < 0
+                ? [new VolumeExtent(offset, next - offset, false)]
+                : await volume.QueryAsync(async view =>
+                {
+                    if (((next - 1) >> _shift) >= found.First + found.Exists.Length || found.Parent != view.Parent)
+                    {
+                        long first = offset >> _shift;
+                        int count = (int)Math.Min(((end - 1) >> _shift) + 1 - first, listed is null ? FindBatchSize : MapBatchSize);
+                        found = (view.Parent, first, await volume.ExclusiveLock.FindObjectsAsync(view, first, count).NoContext());
+                    }
 
-            foreach (VolumeExtent extent in await GetBatchExtentsAsync(offset, next, exists, first).NoContext())
+                    return await GetBatchExtentsAsync(view, offset, next, found.Exists, found.First).NoContext();
+                }).NoContext();
+            foreach (VolumeExtent extent in batch)
             {
                 if (extent.IsData == last.IsData || last.Length == 0)
                 {
@@ -62,7 +73,7 @@ internal sealed class ExtentMapper(Volume volume, PoolContext data, ExclusiveLoc
     }
 
     /// <param name="exists">Which objects exist, starting at <paramref name="first"/>.</param>
-    private async Task<IEnumerable<VolumeExtent>> GetBatchExtentsAsync(long from, long to, BitArray exists, long first)
+    private async Task<IEnumerable<VolumeExtent>> GetBatchExtentsAsync(ReadView view, long from, long to, BitArray exists, long first)
     {
         List<Task<IEnumerable<VolumeExtent>>> maps = [];
         for (long number = from >> _shift; number << _shift < to; number++)
@@ -70,25 +81,34 @@ internal sealed class ExtentMapper(Volume volume, PoolContext data, ExclusiveLoc
             long start = Math.Max(from, number << _shift);
             long end = Math.Min(to, (number + 1) << _shift);
             maps.Add(exists[(int)(number - first)]
-                ? GetObjectExtentsAsync(start, end)
-                : GetParentExtentsAsync(start, end));
+                ? GetObjectExtentsAsync(view, start, end)
+                : GetParentExtentsAsync(view, start, end));
         }
 
         return (await Task.WhenAll(maps).NoContext()).SelectMany(static m => m);
     }
 
-    public async Task<IEnumerable<VolumeExtent>> GetObjectExtentsAsync(long start, long end)
+    /// <summary>Returns the ranges in which an object, or the parent in its place, has data within the volume's size.</summary>
+    public async Task<RangeSet> GetDataRangesAsync(long number)
+    {
+        (long start, long end) = (number << _shift, Math.Min((number + 1) << _shift, volume.Size));
+        IEnumerable<VolumeExtent> extents = start < end
+            ? await volume.QueryAsync(view => GetObjectExtentsAsync(view, start, end)).NoContext()
+            : [];
+        return new RangeSet(extents.Where(static e => e.IsData).Select(static e => (e.Offset, e.Offset + e.Length)));
+    }
+
+    private async Task<IEnumerable<VolumeExtent>> GetObjectExtentsAsync(ReadView view, long start, long end)
     {
         List<VolumeExtent> extents = [];
         long at = start;
         try
         {
             long origin = start - volume.GetOffsetInObject(start);
-            foreach (StoredRange stored in await data.GetAllocatedRangesAsync(
-                VolumeNames.GetObjectName(start >> _shift), (ulong)volume.GetOffsetInObject(start), (ulong)(end - start),
-                CancellationToken.None).NoContext())
+            foreach (ObjectRange stored in await view.Objects.GetAllocatedRangesAsync(
+                ObjectNames.Get(start >> _shift), volume.GetOffsetInObject(start), end - start).NoContext())
             {
-                (long from, long to) = (Math.Max(at, origin + (long)stored.Offset), Math.Min(end, origin + (long)stored.End));
+                (long from, long to) = (Math.Max(at, origin + stored.Offset), Math.Min(end, origin + stored.End));
                 if (from < to)
                 {
                     AddExtent(extents, at, from, isData: false);
@@ -99,7 +119,7 @@ internal sealed class ExtentMapper(Volume volume, PoolContext data, ExclusiveLoc
         }
         catch (ObjectNotFoundException)
         {
-            return await GetParentExtentsAsync(start, end).NoContext(); // The object was removed concurrently.
+            return await GetParentExtentsAsync(view, start, end).NoContext(); // The object was removed concurrently.
         }
         catch (CairnException e) when (e.Status == CairnStatus.NotSupported)
         {
@@ -119,7 +139,8 @@ internal sealed class ExtentMapper(Volume volume, PoolContext data, ExclusiveLoc
         }
     }
 
-    private async Task<IEnumerable<VolumeExtent>> GetParentExtentsAsync(long start, long end) => volume.Parent is { } parent
-        ? await parent.GetExtentsAsync(start, end - start).NoContext()
-        : [new VolumeExtent(start, end - start, false)];
+    private static async Task<IEnumerable<VolumeExtent>> GetParentExtentsAsync(ReadView view, long start, long end) =>
+        view.Parent is { } parent
+            ? await parent.GetExtentsAsync(start, end - start).NoContext()
+            : [new VolumeExtent(start, end - start, false)];
 }

@@ -1,22 +1,21 @@
-using System.Collections.Concurrent;
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using Cairn.Client;
-using Cairn.Objects;
-using Cairn.Objects.Operations;
 using Cairn.Volumes.Clones;
-using Cairn.Volumes.Directory;
-using Cairn.Volumes.Snapshots;
-using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes.Extents;
 
 /// <summary>Determines what has changed in a volume since a snapshot, and can roll back those changes.</summary>
-internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, ExclusiveLock exclusiveLock)
+internal sealed class VolumeDiffCalculator(Volume volume)
 {
-    private readonly int _shift = int.Log2(volume.Info.ObjectSize);
+    /// <summary>The number of objects whose data is compared concurrently. Each needs two buffers of the object size.</summary>
+    private const int CompareConcurrency = 4;
 
-    private readonly ConcurrentDictionary<long, long[]> _changedObjectsCache = [];
+    private readonly int _shift = int.Log2(volume.Info.ObjectSize);
+    private readonly SemaphoreSlim _compareSlots = new(CompareConcurrency);
+
+    /// <summary>The latest comparison of two snapshots. They are immutable, and backups query them range by range.</summary>
+    private volatile Tuple<Volume, long[]>? _cached;
 
     /// <inheritdoc cref="Volume.MapChangesAsync"/>
     public async IAsyncEnumerable<VolumeExtent> GetChangedExtentsAsync(
@@ -39,11 +38,11 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
 
         long end = Math.Min(offset + length, volume.Size);
         VolumeExtent last = default;
-        long[] changed = await ListChangedObjectsAsync(from, cancellationToken).NoContext();
+        (Volume earlier, long[] changed) = await ListChangedObjectsAsync(from, cancellationToken).NoContext();
         foreach (long[] batch in changed.Where(n => (n + 1) << _shift > offset && n << _shift < end).Chunk(ExtentMapper.MapBatchSize))
         {
             cancellationToken.ThrowIfCancellationRequested();
-            foreach (VolumeExtent extent in (await Task.WhenAll(batch.Select(n => GetChangedObjectExtentsAsync(n, from))).NoContext())
+            foreach (VolumeExtent extent in (await Task.WhenAll(batch.Select(n => GetChangedObjectExtentsAsync(n, earlier))).NoContext())
                 .SelectMany(static e => e).Select(e => Clip(e, offset, end)).Where(static e => e.Length > 0))
             {
                 if (extent.IsData == last.IsData && extent.Offset == last.Offset + last.Length)
@@ -67,16 +66,12 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
         }
     }
 
-    /// <summary>Returns the numbers of the objects that may have changed since a snapshot, in ascending order.</summary>
-    public async Task<long[]> ListChangedObjectsAsync(long since, CancellationToken cancellationToken)
+    /// <summary>Returns the numbers of the volume's own objects that may have changed since a snapshot, in ascending order.</summary>
+    /// <param name="since">The snapshot, or null to list all objects.</param>
+    public Task<long[]> ListOwnChangedObjectsAsync(long? since, CancellationToken cancellationToken) => volume.QueryAsync(async view =>
     {
-        if (_changedObjectsCache.TryGetValue(since, out long[]? cached))
-        {
-            return cached;
-        }
-
-        HashSet<long> numbers = [];
-        await foreach (string name in data.ListChangesAsync(since, cancellationToken).NoContext())
+        SortedSet<long> numbers = [];
+        await foreach (string name in view.Objects.ListChangesAsync(since, cancellationToken).NoContext())
         {
             if (long.TryParse(name, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long number))
             {
@@ -84,132 +79,143 @@ internal sealed class VolumeDiffCalculator(Volume volume, PoolContext data, Excl
             }
         }
 
-        await AddParentOverlapChangesAsync(numbers, since, cancellationToken).NoContext();
-        long[] changed = [.. numbers.Order()];
-        if (volume.Info.Snapshot.Length > 0)
-        {
-            _changedObjectsCache[since] = changed; // A snapshot is immutable, and backups query it range by range.
-        }
-
-        return changed;
-    }
-
-    /// <summary>
-    /// Adds the objects that a cloned volume has at neither point in time but inherited from its parent at only one of them. This happens
-    /// if the clone was flattened in between, or was restored to a time before it was flattened.
-    /// </summary>
-    private async Task AddParentOverlapChangesAsync(HashSet<long> numbers, long since, CancellationToken cancellationToken)
-    {
-        if (volume.OpenParentAt is null)
-        {
-            return;
-        }
-
-        await using ParentLayer? previous = await volume.OpenParentAt(since, cancellationToken).NoContext();
-        (long previousOverlap, long currentOverlap) = (previous?.Size ?? 0, volume.Parent?.Size ?? 0);
-        if (previousOverlap != currentOverlap)
-        {
-            ParentLayer larger = previousOverlap > currentOverlap ? previous! : volume.Parent!;
-            long first = Math.Min(previousOverlap, currentOverlap) >> _shift;
-            await foreach (long number in larger.ListObjectsAsync(first, larger.Objects, cancellationToken).NoContext())
-            {
-                numbers.Add(number);
-            }
-        }
-    }
+        return numbers.ToArray();
+    });
 
     /// <summary>Rolls back every object to a snapshot. The exclusive lock is held, and no client is writing to the volume.</summary>
-    public async Task RestoreObjectsAsync(long snapshot, IProgress<long>? progress, CancellationToken cancellationToken)
-    {
-        await exclusiveLock.EnsureAcquiredAsync(0, 0).NoContext();
-        await Parallel.ForEachAsync(
-            await ListChangedObjectsAsync(snapshot, cancellationToken).NoContext(),
-            new ParallelOptions { MaxDegreeOfParallelism = Volume.ObjectConcurrency, CancellationToken = cancellationToken },
-            async (number, _) =>
+    public async Task RestoreObjectsAsync(long snapshot, IProgress<long>? progress, CancellationToken cancellationToken) =>
+        await Concurrency.ForEachAsync(
+            await ListOwnChangedObjectsAsync(snapshot, cancellationToken).NoContext(),
+            Volume.ObjectConcurrency,
+            async number =>
             {
-                await volume.ModifyObjectAsync(number, new RollbackOp((ulong)snapshot)).NoContext();
+                await volume.ExclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
+                volume.ExclusiveLock.MarkObjectExists(number);
+                await volume.ModifyObjectAsync(number, new ObjectOperation().Restore(snapshot)).NoContext();
                 progress?.Report(volume.Info.ObjectSize);
-            }).NoContext();
-    }
+            },
+            cancellationToken).NoContext();
+
+    /// <summary>Returns the size of an object, or null if the volume does not have it. The object map is not consulted.</summary>
+    public Task<long?> GetObjectSizeAsync(long number) =>
+        QueryObjectAsync<long?>(async objects => (await objects.StatAsync(ObjectNames.Get(number)).NoContext()).Size, null);
 
     /// <summary>Returns the ranges of the volume in which an object has data, excluding data inherited from a parent.</summary>
-    public async Task<RangeSet> GetAllocatedRangesAsync(long number)
-    {
-        long start = number << _shift;
-        try
-        {
-            return new RangeSet((await data.GetAllocatedRangesAsync(
-                VolumeNames.GetObjectName(number), 0, (ulong)volume.Info.ObjectSize, CancellationToken.None).NoContext())
-                .Select(r => (start + (long)r.Offset, start + (long)r.End)));
-        }
-        catch (ObjectNotFoundException)
-        {
-            return new RangeSet([]);
-        }
-    }
+    public async Task<RangeSet> GetAllocatedRangesAsync(long number) => ToVolumeRanges(number, await QueryObjectAsync(
+        objects => objects.GetAllocatedRangesAsync(ObjectNames.Get(number), 0, volume.Info.ObjectSize), []).NoContext());
 
-    /// <summary>Returns the ranges of the volume in which an object may have changed since a snapshot.</summary>
+    /// <summary>Returns the ranges of the volume that an object may have changed since a snapshot, including all beyond its end.</summary>
     public async Task<RangeSet> GetChangedRangesAsync(long number, long since)
     {
-        string name = VolumeNames.GetObjectName(number);
-        (long start, long end) = (number << _shift, (number + 1) << _shift);
-        long size;
-        IReadOnlyList<StoredRange> changed;
-        try
-        {
-            size = (await data.StatAsync(name).NoContext()).Size;
-            changed = await data.GetChangedRangesAsync(
-                name, (ulong)since, 0, (ulong)volume.Info.ObjectSize, CancellationToken.None).NoContext();
-        }
-        catch (ObjectNotFoundException)
-        {
-            return new RangeSet([(start, end)]);
-        }
-
-        List<(long, long)> ranges = [.. changed.Select(r => (start + (long)r.Offset, start + (long)r.End))];
-        if (size < volume.Info.ObjectSize && await GetSizeAtSnapshotAsync(name, since).NoContext() is var before && before > size)
-        {
-            ranges.Add((start + size, start + before)); // The object has been truncated since, so the range beyond its new end is now zero.
-        }
-
-        return new RangeSet(ranges);
-    }
-
-    /// <summary>
-    /// Returns the size of an object at a snapshot. If a clone did not have the object then, the parent's entire object may have been
-    /// visible.
-    /// </summary>
-    private async Task<long> GetSizeAtSnapshotAsync(string name, long snapshot)
-    {
-        try
-        {
-            return (await data.AtSnapshot(snapshot).StatAsync(name).NoContext()).Size;
-        }
-        catch (ObjectNotFoundException)
-        {
-            return volume.Info.IsClone ? volume.Info.ObjectSize : 0;
-        }
-    }
-
-    private async Task<IEnumerable<VolumeExtent>> GetChangedObjectExtentsAsync(long number, long since)
-    {
-        RangeSet changed = await GetChangedRangesAsync(number, since).NoContext();
-        if (changed.IsEmpty)
-        {
-            return [];
-        }
-
-        long start = number << _shift;
-        RangeSet allocated = new((await volume.Extents.GetObjectExtentsAsync(start, start + volume.Info.ObjectSize).NoContext())
-            .Where(static e => e.IsData).Select(static e => (e.Offset, e.Offset + e.Length)));
-        return changed.Intersect(allocated).Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, true))
-            .Concat(changed.Except(allocated).Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, false)))
-            .OrderBy(static e => e.Offset);
+        ObjectRange all = new(0, volume.Info.ObjectSize);
+        IReadOnlyList<ObjectRange> changed = await QueryObjectAsync(
+            objects => objects.GetChangedRangesAsync(ObjectNames.Get(number), since, all.End), [all]).NoContext();
+        return ToVolumeRanges(number, [.. changed, all with { Offset = await GetObjectSizeAsync(number).NoContext() ?? 0 }]);
     }
 
     private static VolumeExtent Clip(VolumeExtent extent, long from, long to)
     {
         (long start, long end) = (Math.Max(extent.Offset, from), Math.Min(extent.Offset + extent.Length, to));
         return new VolumeExtent(start, Math.Max(0, end - start), extent.IsData);
+    }
+
+    /// <summary>Whether two blocks read the same. Either may be shorter than the other, and continues with zeros.</summary>
+    private static bool AreEqual(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b, int at)
+    {
+        a = a[Math.Min(at, a.Length)..Math.Min(at + Volume.SectorBytes, a.Length)];
+        b = b[Math.Min(at, b.Length)..Math.Min(at + Volume.SectorBytes, b.Length)];
+        int common = Math.Min(a.Length, b.Length);
+        return a[..common].SequenceEqual(b[..common]) && !a[common..].ContainsAnyExcept((byte)0) && !b[common..].ContainsAnyExcept((byte)0);
+    }
+
+    private RangeSet ToVolumeRanges(long number, IEnumerable<ObjectRange> ranges) =>
+        new(ranges.Select(r => ((number << _shift) + r.Offset, (number << _shift) + r.End)));
+
+    private Task<T> QueryObjectAsync<T>(Func<PoolContext, Task<T>> query, T ifMissing) => volume.QueryAsync(async view =>
+    {
+        try
+        {
+            return await query(view.Objects).NoContext();
+        }
+        catch (ObjectNotFoundException)
+        {
+            return ifMissing;
+        }
+    });
+
+    /// <returns>The volume at the snapshot, and the numbers of the objects that may have changed since, in ascending order.</returns>
+    private async Task<Tuple<Volume, long[]>> ListChangedObjectsAsync(long since, CancellationToken cancellationToken)
+    {
+        if (_cached is { } cached && cached.Item1.Info.SnapshotId == since)
+        {
+            return cached;
+        }
+
+        SortedSet<long> numbers = [.. await ListOwnChangedObjectsAsync(since, cancellationToken).NoContext()];
+        await volume.RefreshAsync().NoContext(); // The record has the sizes at the snapshot, which may be newer than the last heartbeat.
+        Volume earlier = volume.AtSnapshot(since);
+
+        // During a shrink, objects still have data beyond the end. A restore can make that data visible without changing them.
+        if (earlier.Info.DataEnd > earlier.Size && volume.Size > earlier.Size)
+        {
+            long[] all = await ListOwnChangedObjectsAsync(null, cancellationToken).NoContext();
+            numbers.UnionWith(all.Where(n => n >= earlier.Size >> _shift));
+        }
+
+        // A clone may have an object at neither time, but inherit it at only one, because it was flattened, shrunk or restored in between.
+        (ParentLayer? before, ParentLayer? now) = (earlier.View.Parent, volume.View.Parent);
+        if ((before?.Size ?? 0) != (now?.Size ?? 0))
+        {
+            (ParentLayer larger, ParentLayer? smaller) = before?.Size > (now?.Size ?? 0) ? (before!, now) : (now!, before);
+            long first = (smaller?.Size ?? 0) >> _shift;
+            await foreach (long number in larger.ListObjectsAsync(first, larger.Objects, cancellationToken).NoContext())
+            {
+                numbers.Add(number);
+            }
+        }
+
+        Tuple<Volume, long[]> result = new(earlier, [.. numbers]);
+        _cached = volume.Info.SnapshotId > 0 ? result : null;
+        return result;
+    }
+
+    private async Task<IEnumerable<VolumeExtent>> GetChangedObjectExtentsAsync(long number, Volume earlier)
+    {
+        RangeSet data = await volume.Extents.GetDataRangesAsync(number).NoContext();
+        RangeSet earlierData = await earlier.Extents.GetDataRangesAsync(number).NoContext();
+
+        // To an OSD, a copy-up has changed the entire object. Only the data shows what the volume's user changed.
+        bool isInherited = (earlier.View.Parent is not null && await earlier.Changes.GetObjectSizeAsync(number).NoContext() is null)
+            || (volume.View.Parent is not null && await GetObjectSizeAsync(number).NoContext() is null);
+        RangeSet changed = await (isInherited && !earlierData.IsEmpty && !data.IsEmpty
+            ? CompareAsync(number, earlier)
+            : GetChangedRangesAsync(number, earlier.Info.SnapshotId)).NoContext();
+        changed = new RangeSet([.. changed.Ranges, (earlier.Size, volume.Size)]);
+        (RangeSet written, RangeSet zeroed) = (changed.Intersect(data), changed.Except(data).Intersect(earlierData));
+        return written.Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, true))
+            .Concat(zeroed.Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, false)))
+            .OrderBy(static e => e.Offset);
+    }
+
+    /// <summary>Returns the blocks of an object that read differently than they did at the snapshot.</summary>
+    private async Task<RangeSet> CompareAsync(long number, Volume earlier)
+    {
+        long start = number << _shift;
+        await _compareSlots.WaitAsync().NoContext();
+        try
+        {
+            using ObjectChunk now = await volume.ReadChunkAsync(start, volume.Info.ObjectSize).NoContext();
+            using ObjectChunk before =
+                await earlier.ReadChunkAsync(start, earlier.GetLengthInObject(start, earlier.Size - start)).NoContext();
+            return new RangeSet(
+                from block in Enumerable.Range(0, volume.Info.ObjectSize / Volume.SectorBytes)
+                let at = block * Volume.SectorBytes
+                where !AreEqual(now.Data.Span, before.Data.Span, at)
+                select (start + at, start + at + Volume.SectorBytes));
+        }
+        finally
+        {
+            _compareSlots.Release();
+        }
     }
 }

@@ -1,8 +1,8 @@
 using System.Collections;
 using Cairn.Client;
-using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
-using Cairn.Volumes.Directory;
+using Cairn.Volumes.Catalog;
 
 namespace Cairn.Volumes.Writing;
 
@@ -10,12 +10,11 @@ namespace Cairn.Volumes.Writing;
 /// A process's exclusive lock on a volume. The first write acquires it, and while the process owns it, it knows which objects exist. After
 /// a takeover by another process, the volume must be reopened before the lock can be acquired again.
 /// </summary>
-/// <param name="provider">The cluster-side implementation of the lock.</param>
-/// <param name="countObjects">Returns the number of objects that the volume can have, based on its locally known size.</param>
+/// <param name="objects">The volume's namespace.</param>
 /// <param name="retryPolicy">Retries during an outage in which the cluster cannot grant the lock.</param>
-/// <param name="isShared">Whether others also write to the volume, in which case object existence must be looked up each time.</param>
-internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> countObjects, RetryPolicy retryPolicy, bool isShared = false)
+internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolContext objects, RetryPolicy retryPolicy, VolumeMode mode)
 {
+    private readonly bool _isShared = mode.HasFlag(VolumeMode.Shared);
     private readonly SemaphoreSlim _acquireGate = new(1, 1);
     private readonly CancellationTokenSource _closing = new();
     private readonly TaskCompletionSource _lost = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -23,7 +22,7 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
     private volatile bool _isOwner;
     private volatile bool _wasOwner;
 
-    /// <summary>Completes when another process has taken over the lock.</summary>
+    /// <summary>Completes when another process has taken over the lock, or the handle has become invalid.</summary>
     public Task Lost => _lost.Task;
 
     /// <summary>
@@ -32,23 +31,34 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
     /// </summary>
     public CancellationToken LostToken => _lostSource.Token;
 
-    public bool IsOwner => _isOwner;
+    /// <summary>Whether the latest attempt to acquire the lock was refused.</summary>
+    public bool WasRefused { get; private set; }
 
-    /// <summary>
-    /// The epoch in which the lock was acquired. Writes are valid only for this period of ownership, no matter how often they are retried.
-    /// </summary>
-    public Epoch AcquiredEpoch { get; private set; }
+    /// <summary>The epoch in which the lock was acquired.</summary>
+    public long AcquiredEpoch { get; private set; }
+
+    /// <summary>The context for writes, which are valid only for this period of ownership, no matter how often they are retried.</summary>
+    public PoolContext Writes { get; private set; } = null!;
 
     /// <summary>The objects that exist. This is only maintained for a volume that is not shared.</summary>
     public ObjectBitmap Objects { get; } = new();
 
+    private (long, string) Key => (objects.PoolId, objects.Namespace);
+
+    /// <summary>Whether reads may rely on <see cref="Objects"/>. A suspended process may have missed a takeover.</summary>
+    private bool IsObjectMapCurrent => _isOwner && !_isShared && volume.Handle!.HasLease;
+
+    /// <summary>Formats the lock owners for a message.</summary>
+    public static string FormatOwners(IEnumerable<NamespaceLockOwner> owners) =>
+        string.Join(", ", owners.Select(static o => $"{o.Entity} on {o.Host} since {o.Since.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}"));
+
     /// <summary>Whether the object is known not to exist.</summary>
-    public bool IsObjectAbsent(long number) => _isOwner && !isShared && !Objects.MayExist(number);
+    public bool IsObjectAbsent(long number) => _isOwner && !Objects.MayExist(number) && IsObjectMapCurrent;
 
     /// <summary>Records that an object now exists. Call <see cref="EnsureAcquiredAsync"/> first.</summary>
     public void MarkObjectExists(long number)
     {
-        if (!isShared)
+        if (!_isShared)
         {
             Objects.Add(number);
         }
@@ -57,22 +67,41 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
     /// <inheritdoc cref="MarkObjectExists"/>
     public void MarkObjectRemoved(long number)
     {
-        if (!isShared)
+        if (!_isShared)
         {
             Objects.Remove(number);
         }
     }
 
-    /// <summary>Lists the objects in a range that may exist, in order. Call <see cref="EnsureAcquiredAsync"/> first.</summary>
+    /// <summary>Lists the objects in a range that may exist, in order. The lock must have been acquired.</summary>
     /// <param name="to">The end of the range, exclusive.</param>
     public async IAsyncEnumerable<long> ListExistingObjectsAsync(long first, long to)
     {
+        if (to - first > ObjectBitmap.MaxProbedObjects)
+        {
+            long[] all = await volume.Changes.ListOwnChangedObjectsAsync(null, _closing.Token).NoContext();
+            foreach (long number in all.Where(n => n >= first && n < to))
+            {
+                await EnsureAcquiredAsync(number, number).NoContext();
+                yield return number;
+            }
+
+            yield break;
+        }
+
         for (long end; first < to; first = end)
         {
             long start = first - (first % ObjectBitmap.ChunkObjects);
             end = Math.Min(to, start + ObjectBitmap.ChunkObjects);
-            ObjectBitmap objects = isShared ? await QueryObjectMapChunkAsync(start).NoContext() : Objects;
-            for (long number = objects.FindNext(first, end); number < end; number = objects.FindNext(number + 1, end))
+
+            // In a shared volume, other clients create and remove objects at any time.
+            ObjectBitmap existing = _isShared ? new ObjectBitmap() : Objects;
+            if (!existing.IsLoaded(start))
+            {
+                existing.LoadChunk(ObjectBitmap.GetChunkIndex(start), await QueryChunkAsync(start).NoContext());
+            }
+
+            for (long number = existing.FindNext(first, end); number < end; number = existing.FindNext(number + 1, end))
             {
                 yield return number;
             }
@@ -80,65 +109,85 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
     }
 
     /// <summary>Ensures that the lock is owned and that the existence of these objects is known. Call it before writing to them.</summary>
-    /// <exception cref="VolumeLockException">The lock was lost.</exception>
-    public ValueTask EnsureAcquiredAsync(long first, long last) =>
-        _isOwner && (isShared || IsRangeLoaded(first, last))
-            ? ValueTask.CompletedTask
-            : new ValueTask(AcquireAsync(first, last, getRefusalReason: null));
+    /// <exception cref="VolumeException">The lock was lost.</exception>
+    public ValueTask EnsureAcquiredAsync(long first, long last) => _isOwner && (_isShared || IsRangeLoaded(first, last))
+        ? ValueTask.CompletedTask
+        : new ValueTask(AcquireAsync(first, last, getRefusalReason: null));
 
     /// <summary>Acquires the lock now, unless it is already owned.</summary>
     /// <param name="getRefusalReason">
-    /// See <see cref="IVolumeLockProvider.AcquireAsync"/>. It is called even if the lock is already owned.
+    /// Returns a reason not to take over the lock from its current owners, or null. It may be called more than once, and is called even if
+    /// the lock is already owned. The state that it last saw is still current when the lock is acquired.
     /// </param>
-    /// <exception cref="VolumeLockException">The lock was lost, or the takeover was refused.</exception>
-    public Task AcquireAsync(Func<NamespaceState, string?>? getRefusalReason) =>
-        getRefusalReason?.Invoke(provider.State) is { } reason ? Task.FromException(new VolumeLockException(reason))
-        : _isOwner ? Task.CompletedTask
-        : AcquireAsync(0, 0, getRefusalReason);
+    /// <exception cref="VolumeException">The lock was lost, or the takeover was refused.</exception>
+    public Task AcquireAsync(Func<NamespaceLock, string?>? getRefusalReason) => !_isOwner ? AcquireAsync(0, 0, getRefusalReason)
+        : getRefusalReason?.Invoke(objects.GetLock()) is { } reason ? Task.FromException(new VolumeLockException(reason))
+        : Task.CompletedTask;
 
-    /// <summary>Records that another process has taken over the lock.</summary>
+    /// <summary>Records that this process can no longer write.</summary>
     public void MarkLost()
     {
         _isOwner = false;
-        provider.Unregister();
+        Unregister();
         _lost.TrySetResult();
         _lostSource.Cancel();
     }
 
-    /// <param name="mayReconnect">See <see cref="IVolumeLockProvider.ReleaseAsync"/>.</param>
+    /// <summary>Returns the error for a write after the lock was lost. It distinguishes a takeover from a change to the volume.</summary>
+    public async Task<VolumeException> GetLossErrorAsync(Exception? cause = null)
+    {
+        MarkLost();
+        try
+        {
+            await volume.RefreshAsync().NoContext();
+        }
+        catch (CairnException)
+        {
+            // The write fails in either case.
+        }
+
+        return volume.Handle!.Error is { } invalid
+            ? new VolumeException(invalid.Reason, invalid.Message, cause)
+            : new VolumeLockException("the volume has been taken over by another process", cause);
+    }
+
+    /// <summary>Releases the lock, so that others can acquire it without a takeover. This is never required for safety.</summary>
+    /// <param name="mayReconnect">Whether this process's clients may reconnect here and resume writing.</param>
     public async Task ReleaseAsync(bool mayReconnect)
     {
-        await _closing.CancelAsync().NoContext();
-        // An acquisition may still succeed even if its caller is no longer waiting. Attempts queued after it are canceled.
-        await _acquireGate.WaitAsync().NoContext();
-        if (_wasOwner || provider.HasOrphanedLock)
+        _closing.Cancel();
+        await _acquireGate.WaitAsync().NoContext(); // An acquisition may still succeed even if its caller is no longer waiting.
+        _acquireGate.Release();
+        _isOwner = false;
+
+        // The monitors may have granted the lock although the acquisition failed. After a loss, another user in this process may own it.
+        bool isHeld = FindOwnEntry() is not null && mode.HasFlag(VolumeMode.Write)
+            && ReferenceEquals(catalog.LockOwners.GetOrAdd(Key, this), this);
+        string leftEndpoint = mayReconnect ? "" : volume.Handle!.Endpoint;
+        try
         {
-            _isOwner = false;
-            await provider.ReleaseAsync(mayReconnect).NoContext();
+            if (isHeld || (_wasOwner && leftEndpoint.Length > 0))
+            {
+                NamespaceRelease release = new() { Pool = objects.PoolId, Namespace = objects.Namespace, LeftEndpoint = leftEndpoint };
+                (release.Entity, release.Incarnation) = isHeld ? (catalog.Client.Entity, catalog.Client.Id) : ("", 0);
+                await catalog.SubmitAsync(new Command { NamespaceRelease = release }, CancellationToken.None).NoContext();
+            }
+        }
+        catch (Exception e) when (e is CairnException or ObjectDisposedException)
+        {
+            // The next writer can take over the lock anyway.
+        }
+        finally
+        {
+            Unregister();
         }
     }
 
     /// <summary>Checks which of these objects exist, regardless of who owns the lock.</summary>
-    public async Task<BitArray> FindObjectsAsync(long first, int count)
-    {
-        if (_isOwner && !isShared && Objects.IsLoaded(first) && Objects.IsLoaded(first + count - 1))
-        {
-            return new BitArray([.. Enumerable.Range(0, count).Select(i => Objects.MayExist(first + i))]);
-        }
-
-        return await provider.FindObjectsAsync(GetObjectNames(first, count)).NoContext();
-    }
-
-    /// <summary>
-    /// Queries which objects of a chunk currently exist. In a shared volume, other clients create and remove them at any time.
-    /// </summary>
-    private async Task<ObjectBitmap> QueryObjectMapChunkAsync(long chunkStart)
-    {
-        ObjectBitmap objects = new();
-        objects.LoadChunk(ObjectBitmap.GetChunkIndex(chunkStart),
-            await QueryWithRetryAsync(GetChunkObjectNames(chunkStart), provider.FindObjectsAsync).NoContext());
-        return objects;
-    }
+    public Task<BitArray> FindObjectsAsync(ReadView view, long first, int count) =>
+        IsObjectMapCurrent && ReferenceEquals(view, volume.View) && IsRangeLoaded(first, first + count - 1)
+            ? Task.FromResult(new BitArray([.. Enumerable.Range(0, count).Select(i => Objects.MayExist(first + i))]))
+            : view.Objects.FindObjectsAsync(ObjectNames.GetRange(first, count));
 
     private bool IsRangeLoaded(long first, long last)
     {
@@ -153,39 +202,28 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
         return true;
     }
 
-    private async Task AcquireAsync(long first, long last, Func<NamespaceState, string?>? getRefusalReason)
+    private async Task AcquireAsync(long first, long last, Func<NamespaceLock, string?>? getRefusalReason)
     {
-        await _acquireGate.WaitAsync(_closing.Token).NoContext();
+        await _acquireGate.WaitAsync().NoContext();
         try
         {
-            for (int chunk = ObjectBitmap.GetChunkIndex(first); chunk <= ObjectBitmap.GetChunkIndex(last); chunk++)
+            _closing.Token.ThrowIfCancellationRequested();
+            if (Lost.IsCompleted)
             {
-                if (Lost.IsCompleted)
-                {
-                    throw new VolumeLockException("the volume has been taken over by another process");
-                }
+                throw await GetLossErrorAsync().NoContext();
+            }
 
-                long start = (long)chunk * ObjectBitmap.ChunkObjects;
-                if (_isOwner && (isShared || Objects.IsLoaded(start)))
-                {
-                    continue;
-                }
+            if (_wasOwner && getRefusalReason?.Invoke(objects.GetLock()) is { } reason)
+            {
+                throw new VolumeLockException(reason);
+            }
 
-                // The lock is acquired only once. If it has just been lost, it stays with its new owner.
-                string[] names = isShared ? [] : GetChunkObjectNames(start);
-                (Epoch since, BitArray exist) = _wasOwner
-                    ? (AcquiredEpoch, await QueryWithRetryAsync(names, provider.FindObjectsAsync).NoContext())
-                    : await QueryWithRetryAsync(names, n => provider.AcquireAsync(n, getRefusalReason)).NoContext();
-                if (!isShared)
+            await (_wasOwner ? Task.CompletedTask : TakeOverAsync(first, getRefusalReason)).NoContext();
+            for (long start = first - (first % ObjectBitmap.ChunkObjects); start <= last && !_isShared; start += ObjectBitmap.ChunkObjects)
+            {
+                if (!Objects.IsLoaded(start))
                 {
-                    Objects.LoadChunk(chunk, exist);
-                }
-
-                if (!_wasOwner)
-                {
-                    AcquiredEpoch = since;
-                    _isOwner = _wasOwner = true;
-                    _ = WatchForTakeoverAsync();
+                    Objects.LoadChunk(ObjectBitmap.GetChunkIndex(start), await QueryChunkAsync(start).NoContext());
                 }
             }
         }
@@ -195,42 +233,126 @@ internal sealed class ExclusiveLock(IVolumeLockProvider provider, Func<long> cou
         }
     }
 
-    /// <summary>Queries the cluster, retrying for as long as the error is retryable.</summary>
-    private async Task<T> QueryWithRetryAsync<T>(IReadOnlyList<string> names, Func<IReadOnlyList<string>, Task<T>> query)
+    /// <summary>Makes this process a writer. Afterward, no write from a previous owner can be applied, wherever it may be queued.</summary>
+    private async Task TakeOverAsync(long first, Func<NamespaceLock, string?>? getRefusalReason)
     {
-        while (true)
+        if (!ReferenceEquals(catalog.LockOwners.GetOrAdd(Key, this), this))
         {
-            try
+            throw new VolumeException(
+                ErrorCode.VolumeInUse, "this process already has the volume open for writing; reuse that instance or close it first");
+        }
+
+        try
+        {
+            await retryPolicy.RunAsync(() => SubmitAcquireAsync(getRefusalReason)).NoContext();
+            await retryPolicy.RunAsync(volume.RefreshAsync).NoContext(); // The previous owner may have flattened or resized the volume.
+
+            // This query is also the barrier, after which every PG rejects the previous owner.
+            BitArray exist = await QueryChunkAsync(_isShared ? long.MaxValue : first - (first % ObjectBitmap.ChunkObjects)).NoContext();
+            if (!_isShared)
             {
-                return await query(names).NoContext();
-            }
-            catch (CairnException error) when (RetryPolicy.IsRetryable(error))
-            {
-                await retryPolicy.WaitAsync(error).NoContext();
+                Objects.LoadChunk(ObjectBitmap.GetChunkIndex(first), exist);
             }
         }
+        catch (Exception e)
+        {
+            WasRefused = e is VolumeLockException;
+            Unregister();
+            throw;
+        }
+
+        Writes = objects.AsOfEpoch(AcquiredEpoch);
+        volume.OnLockAcquired();
+        _isOwner = _wasOwner = true;
+        WasRefused = false;
+        _ = WatchForTakeoverAsync();
+    }
+
+    private async Task SubmitAcquireAsync(Func<NamespaceLock, string?>? getRefusalReason)
+    {
+        (CairnClient client, OpenHandle handle) = (catalog.Client, volume.Handle!);
+        for (bool isRefreshed = false; ;)
+        {
+            NamespaceLock state = objects.GetLock();
+            if (getRefusalReason?.Invoke(state) is { } reason)
+            {
+                // The owner may have released the lock a moment ago.
+                await (isRefreshed ? throw new VolumeLockException(reason) : client.RefreshMapAsync(_closing.Token)).NoContext();
+                isRefreshed = true;
+                continue;
+            }
+
+            // An exclusive writer relies on being the only one, and would not see our writes.
+            bool joins = _isShared && state.Owners.All(o => o.IsShared || o.ClientId == client.Id);
+            Command acquire = TakeoverProtocol.CreateAcquireCommand(
+                new NamespaceId(objects.PoolId, objects.Namespace), new Maps.Epoch((uint)state.Epoch), client.Entity, client.Id,
+                client.HostName, joins, handle.Endpoint, _isShared);
+            (acquire.NamespaceAcquire.OpenedVersion, acquire.NamespaceAcquire.PreservesContent) =
+                (handle.OpenedVersion, mode.HasFlag(VolumeMode.PreservesContent));
+            CommandResult result = await SubmitAsync(acquire).NoContext();
+            if (result.Status == CommandStatus.Ok)
+            {
+                AcquiredEpoch = result.Epoch;
+                return;
+            }
+
+            if (result.Code == ErrorCode.VolumeInvalidated)
+            {
+                handle.Invalidate(result.Message);
+            }
+
+            if (result.Status != CommandStatus.Exists) // Otherwise another client was first, and we now have the map that shows which one.
+            {
+                throw result.Code switch
+                {
+                    ErrorCode.VolumeInUse or ErrorCode.VolumeInTrash => new VolumeLockException(result.Message, code: result.Code),
+                    ErrorCode.LimitExceeded or ErrorCode.UpgradeRequired => new VolumeException(ErrorCode.Unavailable, result.Message),
+                    _ => VolumeException.Create(result.Code, result.Message),
+                };
+            }
+        }
+    }
+
+    private async Task<CommandResult> SubmitAsync(Command command)
+    {
+        try
+        {
+            return await catalog.SubmitAsync(command, CancellationToken.None).NoContext();
+        }
+        catch (OperationTimeoutException e)
+        {
+            throw new VolumeException(ErrorCode.Unavailable, e.Message, e); // A guest waits for the monitors to have a quorum again.
+        }
+    }
+
+    private Task<BitArray> QueryChunkAsync(long start)
+    {
+        string[] names = ObjectNames.GetRange(
+            start, (int)Math.Clamp(volume.CountObjects(volume.Info.DataEnd) - start, 0, ObjectBitmap.ChunkObjects));
+        return volume.QueryAsync(view => view.Objects.FindObjectsAsync(names, _closing.Token));
     }
 
     private async Task WatchForTakeoverAsync()
     {
         try
         {
-            await provider.WaitUntilLostAsync(AcquiredEpoch, _closing.Token).NoContext();
+            NamespaceLock state = objects.GetLock();
+            while (FindOwnEntry(state)?.Epoch == AcquiredEpoch && !Lost.IsCompleted)
+            {
+                await catalog.Client.WaitForEpochAsync(state.Epoch + 1, _closing.Token).NoContext();
+                state = objects.GetLock();
+            }
+
             MarkLost();
         }
-        catch (OperationCanceledException)
+        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
         {
-            // The volume is closed.
-        }
-        catch (ObjectDisposedException)
-        {
-            // The client was disposed.
+            // The volume was closed, or the client was disposed.
         }
     }
 
-    private string[] GetChunkObjectNames(long chunkStart) =>
-        GetObjectNames(chunkStart, (int)Math.Clamp(countObjects() - chunkStart, 0, ObjectBitmap.ChunkObjects));
+    private NamespaceLockOwner? FindOwnEntry(NamespaceLock? state = null) =>
+        (state ?? objects.GetLock()).Owners.FirstOrDefault(o => o.ClientId == catalog.Client.Id);
 
-    private static string[] GetObjectNames(long first, int count) =>
-        [.. Enumerable.Range(0, count).Select(i => VolumeNames.GetObjectName(first + i))];
+    private void Unregister() => catalog.LockOwners.TryRemove(new KeyValuePair<(long, string), object>(Key, this));
 }

@@ -12,6 +12,9 @@ internal sealed class ObjectBitmap
     /// <summary>Covers 1 TiB of 4 MiB objects with 32 KiB of memory.</summary>
     public const int ChunkObjects = 1 << 18;
 
+    /// <summary>For a range of more objects than this, listing those that exist is cheaper than asking for each by name.</summary>
+    public const int MaxProbedObjects = 4 * ChunkObjects;
+
     private const int BitsPerWord = 64;
 
     private readonly Lock _lock = new();
@@ -29,9 +32,10 @@ internal sealed class ObjectBitmap
     public void LoadChunk(int chunk, BitArray exists)
     {
         ulong[] words = new ulong[ChunkObjects / BitsPerWord];
-        for (int i = 0; i < ChunkObjects; i++)
+        Array.Fill(words, ulong.MaxValue);
+        for (int i = 0; i < exists.Length; i++)
         {
-            words[i / BitsPerWord] |= i >= exists.Length || exists[i] ? 1UL << (i % BitsPerWord) : 0;
+            words[i / BitsPerWord] &= exists[i] ? ulong.MaxValue : ~GetBitMask(i);
         }
 
         lock (_lock)

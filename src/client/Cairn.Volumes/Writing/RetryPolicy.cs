@@ -18,13 +18,13 @@ internal sealed class RetryPolicy(TimeProvider time)
     /// <summary>The reason why operations are waiting, or null if none are.</summary>
     public string? Reason => Volatile.Read(ref _waiting) > 0 ? Volatile.Read(ref _reason) : null;
 
-    /// <summary>Whether a retry can succeed. It cannot if another process owns the lock, access was revoked, or data is lost.</summary>
+    /// <summary>Whether a retry can succeed. It cannot if the lock or data is lost, but a revoked key can be replaced.</summary>
     /// <remarks>
     /// When a PG reports an unknown outcome, it guarantees that the first attempt will not be applied later. If only the client library
     /// gave up, that attempt may still be applied and overwrite newer data.
     /// </remarks>
     public static bool IsRetryable(CairnException error) =>
-        error.Status is CairnStatus.NoSpace or CairnStatus.QuotaExceeded or CairnStatus.Unreachable
+        error.Status is CairnStatus.NoSpace or CairnStatus.QuotaExceeded or CairnStatus.Unreachable or CairnStatus.PermissionDenied
         || (error.Status is CairnStatus.OutcomeUnknown && error.InnerException is null);
 
     /// <summary>Waits until it is time to retry.</summary>
@@ -45,6 +45,23 @@ internal sealed class RetryPolicy(TimeProvider time)
         finally
         {
             Interlocked.Decrement(ref _waiting);
+        }
+    }
+
+    /// <summary>Runs an action until it succeeds or fails with an error that is not retryable.</summary>
+    public async Task RunAsync(Func<Task> action)
+    {
+        while (true)
+        {
+            try
+            {
+                await action().NoContext();
+                return;
+            }
+            catch (CairnException error) when (IsRetryable(error))
+            {
+                await WaitAsync(error).NoContext();
+            }
         }
     }
 

@@ -301,6 +301,21 @@ public enum ErrorCode
     /// <summary>The volume does not match the diff's start snapshot.</summary>
     DiffMismatch = 915,
 
+    /// <summary>An import or a shrink of the volume is unfinished.</summary>
+    VolumeIncomplete = 916,
+
+    /// <summary>Another process is running an operation on the volume.</summary>
+    VolumeBusy = 917,
+
+    /// <summary>The volume was removed, restored or shrunk, or the host was fenced, after the volume was opened.</summary>
+    VolumeInvalidated = 918,
+
+    /// <summary>The volume's metadata is corrupt, or its parent no longer exists.</summary>
+    VolumeDamaged = 919,
+
+    /// <summary>The monitors are still loading the volume catalog from the pool.</summary>
+    VolumeCatalogLoading = 920,
+
     /// <summary>The directory or device contains no OSD or monitor store.</summary>
     StoreNotFound = 1000,
 

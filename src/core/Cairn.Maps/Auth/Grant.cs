@@ -1,4 +1,5 @@
 using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
 
 namespace Cairn.Maps.Auth;
 
@@ -6,12 +7,12 @@ namespace Cairn.Maps.Auth;
 /// <param name="Pool">The pool name, or null for any pool.</param>
 /// <param name="Namespace">The namespace, or null for any namespace. A trailing <c>*</c> matches any suffix.</param>
 /// <param name="ObjectPrefix">The prefix that the object name must start with.</param>
-/// <param name="IsVolumeProfile">Whether the grant covers only the pool's volumes and their directory.</param>
-internal sealed record Grant(
-    Access Access, string? Pool = null, string? Namespace = null, string ObjectPrefix = "", bool IsVolumeProfile = false)
+internal sealed record Grant(Access Access, string? Pool = null, string? Namespace = null, string ObjectPrefix = "")
 {
-    /// <summary>The object that lists a pool's volumes. Related objects have this name, a dot and a suffix.</summary>
-    private const string VolumeDirectory = "volumes";
+    /// <summary>For a volume profile, which covers only the pool's volumes and their directory: what it allows.</summary>
+    public VolumeAccess VolumeAccess { get; init; }
+
+    public bool IsVolumeProfile => VolumeAccess != VolumeAccess.None;
 
     /// <summary>Whether the grant lets a host add OSDs to the cluster.</summary>
     public bool IsOsdHostProfile { get; init; }
@@ -25,8 +26,7 @@ internal sealed record Grant(
         && (ObjectPrefix.Length == 0 || (name is not null && name.StartsWith(ObjectPrefix, StringComparison.Ordinal)));
 
     private static bool IsVolumeObject(string? ns, string? name) =>
-        ns is not null && (VolumeNamespace.IsVolume(ns)
-            || (ns.Length == 0 && (name == VolumeDirectory || name?.StartsWith(VolumeDirectory + ".", StringComparison.Ordinal) == true)));
+        ns is not null && (VolumeNamespace.IsVolume(ns) || VolumeDirectory.IsDirectory(ns, name));
 
     private bool MatchesNamespace(string ns) =>
         Namespace!.EndsWith('*') ? ns.AsSpan().StartsWith(Namespace.AsSpan(0, Namespace.Length - 1), StringComparison.Ordinal)

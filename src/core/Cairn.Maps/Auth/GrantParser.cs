@@ -1,11 +1,14 @@
 using System.Collections.Immutable;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
 
 namespace Cairn.Maps.Auth;
 
 /// <summary>
 /// Parses Ceph's capability syntax: <c>allow rw pool=a namespace=b, allow r</c>. Values may be quoted, and a space may replace the equals
-/// sign. There are two profiles: <c>profile volumes pool=vms</c> for hosts that use the volumes of a pool, and the monitor capability
-/// <c>profile osd-host</c> for hosts that add OSDs. An invalid string grants nothing, because a partially parsed capability could grant
+/// sign. The profiles are <c>profile volumes pool=vms [volume=db]</c> with its variants (see <see cref="VolumeAccess"/>), and the monitor
+/// capability <c>profile osd-host</c> for hosts that add OSDs.
+/// An invalid string grants nothing, because a partially parsed capability could grant
 /// more than was intended.
 /// </summary>
 internal static class GrantParser
@@ -86,15 +89,29 @@ internal static class GrantParser
 
     private static Grant? ParseProfile(ReadOnlySpan<string> words, ref string error)
     {
-        string rest = string.Join(' ', words[1..]!);
-        string? pool = rest.StartsWith("volumes pool=", StringComparison.Ordinal) ? rest["volumes pool=".Length..].Trim('"', '\'') : null;
-        if (string.IsNullOrEmpty(pool) || pool.Contains(' ', StringComparison.Ordinal))
+        static string? GetValue(ReadOnlySpan<string> words, int at, string key) =>
+            at < words.Length && words[at].StartsWith(key + "=", StringComparison.Ordinal)
+                && words[at][(key.Length + 1)..].Trim('"', '\'') is { Length: > 0 } value ? value : null;
+
+        VolumeAccess access = (words.Length > 1 ? words[1] : "") switch
         {
-            error = $"expected 'profile volumes pool=NAME', found 'profile {rest}'";
+            "volumes-read-only" => VolumeAccess.Read,
+            "volumes" => VolumeAccess.Use,
+            "volumes-admin" => VolumeAccess.Manage,
+            _ => VolumeAccess.None,
+        };
+        (string? pool, string? volume, string? id) = (GetValue(words, 2, "pool"), GetValue(words, 3, "volume"), GetValue(words, 4, "id"));
+        if (access == VolumeAccess.None || pool is null || words.Length != (volume is null ? 3 : id is null ? 4 : 5)
+            || (id is not null && !VolumeNames.IsValidId(id)))
+        {
+            error = "expected 'profile volumes pool=NAME [volume=NAME]', or the same with volumes-read-only or volumes-admin, "
+                + $"found '{string.Join(' ', words!)}'";
             return null;
         }
 
-        return new Grant(Access.Read | Access.Write, pool, IsVolumeProfile: true);
+        // The monitors add the ID when they store the capability. Without it, the grant covers no volume.
+        string? ns = volume is null ? null : VolumeNamespace.GetName(id ?? "unresolved");
+        return new Grant(access == VolumeAccess.Read ? Access.Read : Access.Read | Access.Write, pool, ns) { VolumeAccess = access };
     }
 
     private static Grant? ApplyRestriction(Grant grant, string key, string value) => key switch

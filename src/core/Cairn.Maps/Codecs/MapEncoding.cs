@@ -75,6 +75,7 @@ internal sealed class MapEncoding
         AddCachedSegment(map.SnapshotSchedules,
             wire => wire.SnapshotSchedules.AddRange(map.SnapshotSchedules.Values.Select(SnapshotScheduleCodec.ToWire)));
         AddCachedSegment(map.PoolIdentities, wire => wire.PoolIdentities.AddRange(PoolCodec.ToWire(map.PoolIdentities)));
+        AddCachedSegment(map.VolumeFences ?? (object)"", wire => wire.VolumeFences = map.VolumeFences?.ToWire(Epoch.None));
         AddCachedSegment(map.Revocations, wire => wire.Keys = map.Revocations.IsEmpty ? null : map.Revocations.ToWire());
         _previous = null;
     }

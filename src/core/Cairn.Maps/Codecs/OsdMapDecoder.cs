@@ -52,6 +52,7 @@ internal static class OsdMapDecoder
             SnapshotTrims = OsdMap.ApplySnapshotTrims(ImmutableSortedDictionary<long, Epoch>.Empty, wire.SnapshotTrims),
             SnapshotSchedules = SnapshotScheduleCodec.Apply(
                 ImmutableSortedDictionary<NamespaceId, SnapshotSchedule>.Empty, wire.SnapshotSchedules),
+            VolumeFences = Volumes.VolumeFences.Apply(null, wire.VolumeFences),
             Revocations = RevocationList.FromWire(wire.Keys),
         };
     }

@@ -54,6 +54,7 @@ internal static class OsdMapDiff
             delta.Keys = current.Revocations.ToWire();
         }
 
+        delta.VolumeFences = ReferenceEquals(old.VolumeFences, current.VolumeFences) ? null : current.VolumeFences?.ToWire(old.Epoch);
         AddNamespaces(delta, old.Namespaces, current.Namespaces);
         AddSnapshots(delta, old, current);
         return delta;

@@ -20,6 +20,7 @@ internal static class NamespaceCodec
             Since = w.Since.Value,
             Endpoint = w.Endpoint,
             Shared = w.IsShared,
+            HasHandle = w.HasHandle,
         }));
         wire.PreviousServers.AddRange(
             state.PreviousServers.Select(
@@ -76,6 +77,7 @@ internal static class NamespaceCodec
             {
                 Endpoint = w.Endpoint,
                 IsShared = w.Shared,
+                HasHandle = w.HasHandle,
             }),
         ],
         PreviousServers = [.. wire.PreviousServers.Select(static f => new PreviousServer(f.Name, f.Shared, f.TakenOver))],

@@ -45,6 +45,9 @@ public sealed record NamespaceState(NamespaceId Id)
     /// </summary>
     public bool WasTakenOverFrom(string endpoint) => PreviousServers.Any(f => f.IsTakenOver && f.Name == endpoint);
 
+    /// <summary>The number of bytes that this state adds to the map.</summary>
+    public int GetEncodedSize() => Encoding.Length;
+
     public NamespaceWriter? FindWriter(string entity, ulong incarnation)
     {
         foreach (NamespaceWriter writer in Writers)

@@ -20,6 +20,9 @@ public sealed record NamespaceWriter(string Entity, ulong Incarnation, string Ho
     /// <summary>Whether other processes are allowed to write concurrently.</summary>
     public bool IsShared { get; init; }
 
+    /// <summary>Whether the process has a volume handle, by which the monitors know whether it is alive.</summary>
+    public bool HasHandle { get; init; }
+
     public bool HasEndpoint(string endpoint) => endpoint.Length > 0 && Endpoint == endpoint;
 
     public bool Matches(string entity, ulong incarnation) => Incarnation == incarnation && Entity == entity;

@@ -39,6 +39,9 @@ public sealed class SnapshotSet
 
     internal ReadOnlySpan<long> CreatedUnixS => _createdUnixS;
 
+    /// <summary>Returns the number of bytes that this set adds to the map.</summary>
+    public int GetEncodedSize(NamespaceId id) => GetEncoding(id).Length;
+
     public bool Contains(ulong snapshot) => Array.BinarySearch(_ids, snapshot) >= 0;
 
     /// <summary>Whether any snapshot is newer than <paramref name="since"/> and not newer than <paramref name="upTo"/>.</summary>

@@ -21,6 +21,9 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     /// <summary>The entity whose join token was redeemed; otherwise empty.</summary>
     public string RedeemedEntity { get; init; } = "";
 
+    /// <summary>The reply to a volume command, or null.</summary>
+    public Maps.Volumes.VolumeReply? Volume { get; init; }
+
     /// <summary>The epoch that contains the change, or the current epoch if nothing had to change.</summary>
     public uint Epoch { get; init; }
 
@@ -54,12 +57,12 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     public CommandResult ToWire() => new()
     {
         Status = Status, Message = Message, Epoch = Epoch, Osd = Osd, Pool = Pool, Snapshot = Snapshot,
-        Generation = Generation, RedeemedEntity = RedeemedEntity, ErrorNumber = (uint)(Code ?? 0),
+        Generation = Generation, RedeemedEntity = RedeemedEntity, ErrorNumber = (uint)(Code ?? 0), Volume = Volume,
     };
 
     public static ChangeResult FromWire(CommandResult result) => new(result.Status, result.Message)
     {
-        Osd = result.Osd, Pool = result.Pool, Snapshot = result.Snapshot, Epoch = result.Epoch,
+        Osd = result.Osd, Pool = result.Pool, Snapshot = result.Snapshot, Epoch = result.Epoch, Volume = result.Volume,
         Generation = result.Generation, RedeemedEntity = result.RedeemedEntity, Code = ErrorCodes.FromNumber(result.ErrorNumber),
     };
 }

@@ -32,6 +32,7 @@ internal sealed class Draft
         Mutes = previousState.Mutes;
         Log = previousState.Log;
         Crashes = previousState.Crashes;
+        Volumes = previousState.Volumes;
     }
 
     public MonitorState PreviousState { get; }
@@ -83,6 +84,8 @@ internal sealed class Draft
 
     public CrashReportStore Crashes { get; set; }
 
+    public Volumes.VolumeCatalog Volumes { get; set; }
+
     /// <summary>The epoch before which the history can be trimmed, or none if no trim was requested.</summary>
     public Epoch TrimBefore { get; set; }
 
@@ -112,12 +115,7 @@ internal sealed class Draft
     public void SetPool(Pool pool) => Map = Map with { Pools = Map.Pools.SetItem(pool.Id, pool) };
 
     /// <summary>Stores a namespace's state, or removes it from the map if the state is empty.</summary>
-    public void SetNamespace(NamespaceState state) => Map = Map with
-    {
-        Namespaces = state.IsEmpty
-            ? Map.Namespaces.Remove(state.Id)
-            : Map.Namespaces.SetItem(state.Id, state with { Generation = NextEpoch }),
-    };
+    public void SetNamespace(NamespaceState state) => Map = Map.WithNamespace(state, NextEpoch);
 
     /// <summary>Records why an OSD went up, down, in or out. The reason appears in the change's event.</summary>
     public void SetChangeReason(OsdId osd, string reason) => _reasons[osd] = reason;

@@ -12,6 +12,7 @@ using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Quotas;
 using Cairn.Monitor.State.Records;
+using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
 
@@ -117,6 +118,7 @@ internal static class EntryApplier
             Mutes = draft.Mutes,
             Log = TrimLog(draft),
             Crashes = draft.Crashes,
+            Volumes = draft.Volumes,
         };
         return new AppliedEntry(after, results, draft.Events);
     }
@@ -125,7 +127,7 @@ internal static class EntryApplier
         Draft draft, Change change, CommandResultCache resultCache, List<(Guid Id, int Index)> newCommands, ChangeResult[] results,
         int index) => change.KindCase switch
     {
-        Change.KindOneofCase.Command => ApplyCommand(draft, change.Command, resultCache, newCommands, results, index),
+        Change.KindOneofCase.Command => ApplyCommand(draft, change, resultCache, newCommands, results, index),
         Change.KindOneofCase.Refused => CheckDuplicateCommand(change.Refused.Id, resultCache, newCommands, results, index)
             ?? ChangeResult.FromWire(change.Refused.Result),
         Change.KindOneofCase.OsdBooted => OsdBootHandler.Apply(draft, change.OsdBooted),
@@ -142,6 +144,10 @@ internal static class EntryApplier
         Change.KindOneofCase.SnapshotsDue => SnapshotScheduleHandler.RunSchedules(draft),
         Change.KindOneofCase.HealthUpdate => ClusterLogRecorder.RecordHealth(draft, change.HealthUpdate),
         Change.KindOneofCase.Crash => CrashHandler.Record(draft, change.Crash),
+        Change.KindOneofCase.CatalogEnable => CatalogLoader.Enable(draft),
+        Change.KindOneofCase.CatalogFreeze => CatalogLoader.Freeze(draft, change.CatalogFreeze),
+        Change.KindOneofCase.CatalogLoad => CatalogLoader.Load(draft, change.CatalogLoad),
+        Change.KindOneofCase.HandlesExpired => VolumeOpenHandler.Expire(draft, change.HandlesExpired),
         Change.KindOneofCase.TrimMaps => RequestMapTrim(draft, change.TrimMaps),
         Change.KindOneofCase.Genesis => ChangeResult.Exists("the cluster has already been created"),
         Change.KindOneofCase.Expire => ChangeResult.Ok(),
@@ -179,9 +185,10 @@ internal static class EntryApplier
     }
 
     private static ChangeResult ApplyCommand(
-        Draft draft, Command command, CommandResultCache resultCache, List<(Guid Id, int Index)> newCommands, ChangeResult[] results,
+        Draft draft, Change change, CommandResultCache resultCache, List<(Guid Id, int Index)> newCommands, ChangeResult[] results,
         int index)
     {
+        Command command = change.Command;
         if (CheckDuplicateCommand(command.Id, resultCache, newCommands, results, index) is { } earlierResult)
         {
             return earlierResult;
@@ -190,7 +197,10 @@ internal static class EntryApplier
         OsdMap map = draft.Map;
         try
         {
-            return PoolIdentityHandler.Validate(draft, command) ?? CommandDispatcher.Apply(draft, command);
+            return command.Volume is not null
+                ? VolumeCommandHandler.Apply(draft, command, change.Sender?.Entity ?? "")
+                : PoolIdentityHandler.Validate(draft, command) ?? CatalogLoader.RefuseLegacyCommand(draft, command)
+                    ?? CommandDispatcher.Apply(draft, command);
         }
         catch (CrushException refused)
         {
@@ -230,6 +240,7 @@ internal static class EntryApplier
         }
 
         TrashHandler.StartPurgingExpired(draft);
+        VolumeTrashHandler.StartPurgingExpired(draft);
         JoinTokenHandler.RemoveExpired(draft);
     }
 }

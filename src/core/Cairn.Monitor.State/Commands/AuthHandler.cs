@@ -3,6 +3,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Keys;
+using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Commands;
 
@@ -19,7 +20,7 @@ internal static partial class AuthHandler
     public static ChangeResult Add(Draft draft, AuthAdd command)
     {
         ClientCaps requested = ReadCaps(command.Caps);
-        if (Validate(draft, command.Entity, requested) is { } refusal)
+        if ((Validate(draft, command.Entity, requested) ?? VolumeGrantResolver.Resolve(draft, ref requested)) is { } refusal)
         {
             return refusal;
         }
@@ -39,7 +40,7 @@ internal static partial class AuthHandler
     public static ChangeResult SetCaps(Draft draft, AuthCaps command)
     {
         ClientCaps requested = ReadCaps(command.Caps);
-        return Validate(draft, command.Entity, requested)
+        return Validate(draft, command.Entity, requested) ?? VolumeGrantResolver.Resolve(draft, ref requested)
             ?? (draft.Map.Auth.ContainsKey(command.Entity) || command.Entity == ClientCaps.Administrator
                 ? StoreCaps(draft, command.Entity, requested, "updated the capabilities of")
                 : ChangeResult.NotFound(ErrorCode.ClientNotFound, $"{command.Entity} does not exist; create it with 'cairn auth add'"));

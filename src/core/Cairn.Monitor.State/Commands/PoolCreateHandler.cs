@@ -74,6 +74,7 @@ internal static class PoolCreateHandler
 
         draft.Map = map with { MaxPoolId = id, Pools = map.Pools.SetItem(id, pool) };
         PoolIdentityHandler.Assign(draft, id, commandId);
+        Volumes.CatalogLoader.OnPoolCreated(draft, id);
         return ChangeResult.Ok($"created pool '{pool.Name}'") with { Pool = id };
     }
 

@@ -31,6 +31,11 @@ internal static class PoolHandler
                 + $"unset it with 'cairn pool set {command.Name} nodelete false'");
         }
 
+        if (Volumes.VolumeTrashHandler.RemovePool(draft, pool, command) is { Status: not CommandStatus.Ok } refusal)
+        {
+            return refusal;
+        }
+
         draft.Map = draft.Map with { Pools = draft.Map.Pools.Remove(pool.Id), PoolIdentities = draft.Map.PoolIdentities.Remove(pool.Id) };
         if (draft.FeatureLevel >= FeatureGates.LinearHistory)
         {

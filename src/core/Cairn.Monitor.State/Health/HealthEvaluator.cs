@@ -25,6 +25,7 @@ public static class HealthEvaluator
         MetricsHealth.Check(input, checks);
         PoolHealth.Check(input, checks);
         SnapshotHealth.Check(input, checks);
+        VolumeHealth.Check(input, checks);
         PgHealth.Check(input, checks);
         OverdueScrubHealth.Check(input, checks);
         MapHistoryHealth.Check(input, checks);

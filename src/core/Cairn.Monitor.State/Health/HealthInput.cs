@@ -52,6 +52,12 @@ public sealed record HealthInput(
     /// <summary>The versions that daemons run, with the names of the daemons, if they have been mixed for a long time.</summary>
     public IReadOnlyList<string> Versions { get; init; } = [];
 
+    /// <summary>The volumes whose clients report that their I/O is waiting.</summary>
+    public IReadOnlyList<(Volumes.VolumeKey Volume, string Reason)> BlockedVolumes { get; init; } = [];
+
+    /// <summary>One sentence for each pool whose volume directory the leader has been unable to read or write for some time.</summary>
+    public IReadOnlyList<string> CatalogProblems { get; init; } = [];
+
     /// <summary>The maps that OSDs have but the monitors have lost, or null if there are none.</summary>
     public LostHistory? LostHistory { get; init; }
 }

@@ -5,6 +5,7 @@ using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Daemons;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Keys;
@@ -87,6 +88,23 @@ internal static partial class KeyRevocationHandler
         if (draft.Map.Revocations.Generations.Count >= MaxEntities && !draft.Map.Revocations.Generations.ContainsKey(entity))
         {
             return ChangeResult.Refused(ErrorCode.LimitExceeded, $"the revocation list is full ({MaxEntities} entities)");
+        }
+
+        // Handles exist only from FeatureGates.VolumeCatalog on, so older entries are applied as before.
+        if (!isConfirmed && draft.Volumes.HandleCounts.ContainsKey(entity))
+        {
+            CatalogView view = new(draft.Map, draft.Volumes);
+            string[] open =
+            [
+                .. draft.Volumes.Sessions.Where(s => s.Key.Entity == entity).SelectMany(static s => s.Value).Distinct()
+                    .Select(key => draft.Volumes.Find(key)!)
+                    .SelectMany(v => v.LiveHandles.Where(h => h.Entity == entity).Select(h => $"{view.GetPath(v)} on {h.Client.Host}"))
+                    .Distinct(),
+            ];
+            return ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"{entity} has volumes open ({CatalogView.FormatList(open, open.Length)}), and their I/O would block until it has a new "
+                + "certificate there; pass --yes-i-really-mean-it to confirm, or issue the certificate or token with --keep-old");
         }
 
         bool isInService = ParseOsdEntity(entity) is { } osd

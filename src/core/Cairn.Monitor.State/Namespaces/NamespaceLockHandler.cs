@@ -41,10 +41,23 @@ internal static class NamespaceLockHandler
                 ErrorCode.VolumeInTrash, $"{NamespaceValidator.FormatName(draft.Map, id)} is in the trash; restore it first");
         }
 
+        if (Volumes.VolumeLockHandler.CheckAcquire(draft, command) is { } notAllowed)
+        {
+            return notAllowed;
+        }
+
+        bool hasCatalog = draft.Volumes.Pools.ContainsKey(id.Pool);
+        if (hasCatalog && MapBudget.GetLockBytes(draft.Map, id.Pool) >= MapBudget.MaxLockBytes && state.Writers.IsEmpty)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.LimitExceeded, $"too many volumes of pool '{draft.Map.Pools[id.Pool].Name}' are locked for writing");
+        }
+
         var writer = new NamespaceWriter(command.Entity, command.Incarnation, command.Host, draft.StampUnixMs, draft.NextEpoch)
         {
             Endpoint = command.Endpoint,
             IsShared = command.Shared,
+            HasHandle = hasCatalog && command.HasOpenedVersion,
         };
         ImmutableArray<NamespaceWriter> others = command.KeepWriters
             ? state.Writers.RemoveAll(w => w.Matches(writer.Entity, writer.Incarnation) || w.HasEndpoint(writer.Endpoint))
@@ -55,8 +68,11 @@ internal static class NamespaceLockHandler
                 ErrorCode.LimitExceeded, $"{NamespaceValidator.FormatName(draft.Map, id)} already has the maximum of {MaxWriters} writers");
         }
 
-        draft.SetNamespace(
-            state with { Writers = others.Add(writer), PreviousServers = PreviousServer.UpdateAfterAcquire(state, writer, others) });
+        ImmutableArray<PreviousServer> previous = hasCatalog && command.PreservesContent
+            ? state.Writers.Aggregate(state, static (s, w) => s with { PreviousServers = PreviousServer.UpdateAfterRelease(s, w, false) })
+                .PreviousServers
+            : PreviousServer.UpdateAfterAcquire(state, writer, others);
+        draft.SetNamespace(state with { Writers = others.Add(writer), PreviousServers = previous });
         return ChangeResult.Ok($"{writer} acquired the lock on {NamespaceValidator.FormatName(draft.Map, id)}");
     }
 
@@ -67,8 +83,11 @@ internal static class NamespaceLockHandler
         NamespaceWriter? writer = state.FindWriter(command.Entity, command.Incarnation);
         NamespaceState updated = writer is null
             ? state
-            : state with { Writers = state.Writers.Remove(writer),
-                PreviousServers = PreviousServer.UpdateAfterRelease(state, writer, command.IsForced) };
+            : state with
+            {
+                Writers = state.Writers.Remove(writer),
+                PreviousServers = PreviousServer.UpdateAfterRelease(state, writer, command.IsForced),
+            };
         // Another process may be writing from that endpoint by now. It is then listed among the writers, which this does not change.
         updated = updated with { PreviousServers = updated.PreviousServers.RemoveAll(f => f.Name == command.LeftEndpoint) };
         if (writer is not null || updated.PreviousServers.Length != state.PreviousServers.Length)

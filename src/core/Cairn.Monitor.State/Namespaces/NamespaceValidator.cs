@@ -32,7 +32,7 @@ internal static class NamespaceValidator
     /// <returns>The refusal, or null if a snapshot of the namespace can be created.</returns>
     public static ChangeResult? ValidateForSnapshots(Draft draft, NamespaceId id) =>
         CheckFeatureSupport(draft, FeatureGates.Snapshots, "snapshots", "not preserve snapshot data")
-            ?? ValidateName(draft, id.Pool, id.Name, minLength: 0)
+        ?? ValidateName(draft, id.Pool, id.Name, minLength: 0)
         ?? (draft.Map.Namespaces.GetValueOrDefault(id) is { Removal: not null }
             ? ChangeResult.Refused(ErrorCode.VolumeInTrash, $"{FormatName(draft.Map, id)} is in the trash; restore it first")
             : null);
@@ -87,12 +87,18 @@ internal static class NamespaceValidator
             ? $"{osd} is running an older release that does not enforce volume locks; upgrade it"
         : draft.Map.NewestSnapshot > 0 && !SupportsFeatureLevel(level, FeatureGates.Snapshots)
             ? $"{osd} is running an older release that does not support snapshots; upgrade it"
+        : !SupportsFeatureLevel(level, FeatureGates.VolumeCatalog)
+            && draft.Map.Pools.Values.Any(static p => p.Flags.HasFlag(PoolFlags.VolumeCatalog))
+            ? $"{osd} is running an older release that does not fence stale volume handles; upgrade it"
         : null;
 
     /// <summary>Refuses a command if the namespace has changed since the caller saw it, and reports its current state.</summary>
     public static ChangeResult? CheckConcurrentChange(Draft draft, NamespaceId id, uint seen)
     {
-        if (TakeoverProtocol.IsUnchangedSince(draft.Map, id, new Epoch(seen)))
+        // A lock that was released earlier in this entry has left no trace in the draft yet.
+        if (TakeoverProtocol.IsUnchangedSince(draft.Map, id, new Epoch(seen))
+            && (draft.FeatureLevel < FeatureGates.VolumeCatalog || !draft.PreviousMap.Namespaces.ContainsKey(id)
+                || TakeoverProtocol.IsUnchangedSince(draft.PreviousMap, id, new Epoch(seen))))
         {
             return null;
         }

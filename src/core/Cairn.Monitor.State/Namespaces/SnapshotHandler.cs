@@ -37,22 +37,59 @@ internal static class SnapshotHandler
             }
         }
 
-        if (draft.Map.Snapshots.Values.Sum(static s => (long)s.Count) + ids.Length > MaxSnapshots)
+        if (CheckCapacity(draft.FeatureLevel, draft.Map, ids.Select(static id => id.Pool), ids.Length) is { } full)
         {
-            return ChangeResult.Refused(ErrorCode.LimitExceeded,
-                $"cannot create the snapshot: the cluster would exceed the limit of {MaxSnapshots} snapshots; remove some first");
+            return full;
         }
 
-        var snapshot = new Snapshot(draft.Map.NewestSnapshot + 1, draft.StampUnixMs);
-        draft.Map = draft.Map with
+        draft.Map = Add(draft, draft.Map, ids);
+        string names = string.Join(", ", ids.Select(id => NamespaceValidator.FormatName(draft.Map, id)));
+        return ChangeResult.Ok($"created snapshot {draft.Map.NewestSnapshot} of {names}") with { Snapshot = draft.Map.NewestSnapshot };
+    }
+
+    /// <returns>The refusal, or null if the map has room for this many snapshots in these pools.</returns>
+    public static ChangeResult? CheckCapacity(uint featureLevel, OsdMap map, IEnumerable<long> pools, int count)
+    {
+        if (!pools.Any())
         {
-            Snapshots = draft.Map.Snapshots.SetItems(
-                ids.Select(id => KeyValuePair.Create(id, draft.Map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).With(snapshot)))),
+            return null;
+        }
+
+        Dictionary<long, long> used = featureLevel >= FeatureGates.VolumeCatalog ? MapBudget.GetSnapshotBytes(map) : [];
+        long total = map.Snapshots.Values.Sum(static s => (long)s.Count) + count;
+        bool isFull = pools.Any(p => used.GetValueOrDefault(p) >= MapBudget.MaxSnapshotBytes)
+            || used.Values.Sum() >= MapBudget.MaxTotalSnapshotBytes;
+        string? limit = total > MaxSnapshots ? $"the cluster would exceed the limit of {MaxSnapshots} snapshots"
+            : isFull ? "the snapshots of the pool have filled their space in the cluster map"
+            : null;
+        return limit is null
+            ? null
+            : ChangeResult.Refused(ErrorCode.LimitExceeded, $"cannot create the snapshot: {limit}; remove some first");
+    }
+
+    /// <summary>Returns the map with a new snapshot of these namespaces, whose ID is <see cref="OsdMap.NewestSnapshot"/>.</summary>
+    public static OsdMap Add(Draft draft, OsdMap map, IEnumerable<NamespaceId> ids)
+    {
+        var snapshot = new Snapshot(map.NewestSnapshot + 1, draft.StampUnixMs);
+        return map with
+        {
+            Snapshots = map.Snapshots.SetItems(
+                ids.Select(id => KeyValuePair.Create(id, map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).With(snapshot)))),
             NewestSnapshot = snapshot.Id,
             LastSnapshotEpoch = draft.NextEpoch,
         };
-        string names = string.Join(", ", ids.Select(id => NamespaceValidator.FormatName(draft.Map, id)));
-        return ChangeResult.Ok($"created snapshot {snapshot.Id} of {names}") with { Snapshot = snapshot.Id };
+    }
+
+    /// <summary>Returns the map without these snapshots of a namespace.</summary>
+    public static OsdMap Remove(Draft draft, OsdMap map, NamespaceId id, IEnumerable<ulong> snapshots)
+    {
+        SnapshotSet before = map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty);
+        SnapshotSet after = before.Without(snapshots.ToHashSet());
+        return ReferenceEquals(before, after) ? map : map with
+        {
+            Snapshots = after.IsEmpty ? map.Snapshots.Remove(id) : map.Snapshots.SetItem(id, after),
+            SnapshotTrims = map.SnapshotTrims.SetItem(id.Pool, draft.NextEpoch),
+        };
     }
 
     public static ChangeResult Remove(Draft draft, SnapshotRemove command)
@@ -69,18 +106,9 @@ internal static class SnapshotHandler
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool {id.Pool} does not exist");
         }
 
-        SnapshotSet before = draft.Map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty);
-        SnapshotSet after = before.Without(command.Snapshots.ToHashSet());
-        if (!ReferenceEquals(before, after))
-        {
-            draft.Map = draft.Map with
-            {
-                Snapshots = after.IsEmpty ? draft.Map.Snapshots.Remove(id) : draft.Map.Snapshots.SetItem(id, after),
-                SnapshotTrims = draft.Map.SnapshotTrims.SetItem(id.Pool, draft.NextEpoch),
-            };
-        }
-
-        return ChangeResult.Ok($"removed {before.Count - after.Count} snapshot(s) of {NamespaceValidator.FormatName(draft.Map, id)}");
+        int removed = command.Snapshots.Distinct().Count(draft.Map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).Contains);
+        draft.Map = Remove(draft, draft.Map, id, command.Snapshots);
+        return ChangeResult.Ok($"removed {removed} snapshot(s) of {NamespaceValidator.FormatName(draft.Map, id)}");
     }
 
     /// <summary>Records that the OSDs have trimmed a pool and store only the clones that its live snapshots need.</summary>

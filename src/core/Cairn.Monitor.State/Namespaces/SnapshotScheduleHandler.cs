@@ -4,6 +4,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Namespaces;
 
@@ -38,7 +39,7 @@ internal static class SnapshotScheduleHandler
         }
 
         ImmutableArray<RetentionRule> rules = [.. command.Rules.Select(SnapshotScheduleCodec.FromWire)];
-        if (rules.Select(static r => r.ValidationError).FirstOrDefault(static f => f is not null) is { } error)
+        if (Validate(rules) is { } error)
         {
             return ChangeResult.Invalid(error);
         }
@@ -49,6 +50,11 @@ internal static class SnapshotScheduleHandler
         SetSchedule(draft, schedule);
         return ChangeResult.Ok($"set the snapshot schedule of {label} to {string.Join(' ', rules)}");
     }
+
+    /// <returns>The validation error, or null.</returns>
+    public static string? Validate(ImmutableArray<RetentionRule> rules) => rules.Length > MaxRules
+        ? $"too many retention rules (maximum {MaxRules})"
+        : rules.Select(static r => r.ValidationError).FirstOrDefault(static f => f is not null);
 
     /// <summary>Detaches a snapshot from its schedule, so that it is kept until it is removed manually.</summary>
     public static ChangeResult Detach(Draft draft, SnapshotDetach command)
@@ -78,9 +84,16 @@ internal static class SnapshotScheduleHandler
     {
         SnapshotSchedule[] due =
         [
-            .. SnapshotScheduleEvaluator.FindDueSchedules(draft.Map, draft.StampUnixMs)
+            .. SnapshotScheduleEvaluator.FindDueSchedules(draft.Map, draft.Volumes, draft.StampUnixMs)
                 .Where(s => NamespaceValidator.ValidateForSnapshots(draft, s.Id) is null),
         ];
+        if (draft.FeatureLevel >= FeatureGates.VolumeCatalog)
+        {
+            // A pool that has used up its budget must not stop the schedules of the others.
+            Dictionary<long, long> used = MapBudget.GetSnapshotBytes(draft.Map);
+            due = [.. due.Where(s => used[s.Id.Pool] < MapBudget.MaxSnapshotBytes)];
+        }
+
         foreach (SnapshotSchedule[] batch in due.Chunk(SnapshotHandler.MaxNamespacesPerCommand))
         {
             var create = new SnapshotCreate();
@@ -105,6 +118,13 @@ internal static class SnapshotScheduleHandler
     {
         SnapshotSet live = draft.Map.GetSnapshots(schedule.Id.Pool, schedule.Id.Name);
         ImmutableArray<ulong> expired = schedule.FindExpired(live);
+        if (VolumeKey.FromNamespace(schedule.Id) is { } key && draft.Volumes.Find(key) is { } volume)
+        {
+            // A snapshot that is still needed stays on the list, and is removed by a later run.
+            VolumeSnapshotHandler.RemoveExpired(draft, volume, expired);
+            (live, expired) = (draft.Map.GetSnapshots(schedule.Id.Pool, schedule.Id.Name), []);
+        }
+
         SetSchedule(draft, schedule with { SnapshotIds = [.. schedule.SnapshotIds.Where(m => live.Contains(m) && !expired.Contains(m))] });
         foreach (ulong[] batch in expired.Chunk(SnapshotHandler.MaxRemovalsPerCommand))
         {

@@ -16,7 +16,8 @@ internal static class ClusterLogRecorder
     /// <summary>Logs a command that succeeded, if the entry identifies its sender.</summary>
     public static void RecordCommand(Draft draft, Change change, ChangeResult result)
     {
-        if (draft.FeatureLevel < FeatureGates.ClusterLog || change.Sender is not { } sender || result.Status != CommandStatus.Ok)
+        if (draft.FeatureLevel < FeatureGates.ClusterLog || change.Sender is not { } sender || result.Status != CommandStatus.Ok
+            || (change.Command.Volume is not null && sender.CommandLine.Length == 0))
         {
             return;
         }

@@ -91,6 +91,7 @@ public static class CommandFormatter
                 + $"({command.SnapshotScheduleSet.Rules.Count} retention rule(s))",
         Action.SnapshotDetach =>
             $"snapshot schedule detach {FormatNamespace(map, command.SnapshotDetach.Namespace)} {command.SnapshotDetach.Snapshot}",
+        Action.Volume => "volume (no target)", // VolumeCommandFormatter formats every valid one.
         _ => null,
     };
 

@@ -99,9 +99,11 @@ public sealed class MonitorRecoveryPlan
             Osds = Enumerable.Range(0, map.Osds.Length)
                 .Where(i => map.Osds[i] is not null)
                 .ToImmutableSortedDictionary(static i => new OsdId(i), i => BuildOsdRecord(new OsdId(i), map.Osds[i]!, clock)),
+            Volumes = IsDivergent ? Volumes.VolumeCatalog.Empty : _saved.Volumes.Unload(map),
             StampUnixMs = map.ModifiedUnixMs,
             ClockMs = clock,
-            ActiveFeatureLevel = Math.Max(_saved.ActiveFeatureLevel, FeatureGates.LinearHistory),
+            ActiveFeatureLevel = Math.Max(
+                _saved.ActiveFeatureLevel, map.VolumeFences is null ? FeatureGates.LinearHistory : FeatureGates.VolumeCatalog),
         };
     }
 

@@ -1,5 +1,7 @@
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Volumes;
+using Cairn.Objects;
 using Cairn.Objects.Operations;
 
 namespace Cairn.Pg.Clients;
@@ -26,10 +28,45 @@ public static class ClientAuthorizer
 
         Access needed = GetRequiredAccess(op);
         return CheckCapabilities(map, client, op, needed)
-            ?? (needed.HasFlag(Access.Write) && op.Object is { } written
-                && map.GetFenceReason(op.Pg.Pool, written.Namespace, client.Entity, op.Id.Client, op.StartEpoch) is { } fence
-                ? CreateRejection(op, OpStatus.Fenced, fence)
-                : null);
+            ?? (needed.HasFlag(Access.Write) ? CheckWrite(map, client, op) : CheckRead(map, client, op));
+    }
+
+    private static OsdOpReply? CheckWrite(OsdMap map, ClientPermissions client, OsdOp op)
+    {
+        if (op.Object is not { } written)
+        {
+            return null;
+        }
+
+        if (VolumeDirectory.IsDirectory(written.Namespace, written.Name) && !client.Entity.StartsWith("mon.", StringComparison.Ordinal)
+            && map.Pools.GetValueOrDefault(op.Pg.Pool)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true)
+        {
+            return CreateRejection(
+                op, OpStatus.PermissionDenied, "only the monitors can write the volume directory; upgrade this client to manage volumes");
+        }
+
+        return map.GetFenceReason(op.Pg.Pool, written.Namespace, client.Entity, op.Id.Client, op.StartEpoch) is { } fence
+            ? CreateRejection(op, OpStatus.Fenced, fence)
+            : null;
+    }
+
+    /// <summary>Rejects a read of a volume that has changed since the client checked its handle. Snapshots never change.</summary>
+    private static OsdOpReply? CheckRead(OsdMap map, ClientPermissions client, OsdOp op)
+    {
+        if (map.VolumeFences is not { } fences || op.StartEpoch >= fences.Newest || op.StartEpoch == Epoch.None)
+        {
+            return null;
+        }
+
+        string? ns = op.Object is { } read ? (read.Snapshot == ObjectId.Head ? read.Namespace : null)
+            : op.Steps is [{ Namespaces: [var only] }, ..] ? only
+            : null;
+
+        // A writer of an older release cannot retry a fenced read. Every change that replaces the content also takes its lock away.
+        return ns is not null && fences.IsFenced(op.Pg.Pool, ns, op.StartEpoch)
+            && map.FindNamespace(op.Pg.Pool, ns)?.FindWriter(client.Entity, op.Id.Client) is not { HasHandle: false }
+            ? CreateRejection(op, OpStatus.Fenced, $"the volume in namespace '{ns}' may have changed since epoch {op.StartEpoch}")
+            : null;
     }
 
     private static OsdOpReply? CheckCapabilities(OsdMap map, ClientPermissions client, OsdOp op, Access needed)

@@ -1,3 +1,4 @@
+using Cairn.Client;
 using Cairn.Common;
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
@@ -15,6 +16,7 @@ using Cairn.Monitor.Service;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
+using Cairn.Monitor.Volumes;
 using Cairn.Security;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -65,7 +67,10 @@ internal sealed class MonitorDaemon(
         Proposer proposer = CreateProposer(node, featureLevels, historyGuard, clock);
         ClusterBootstrapGuard bootstrap = new(gateway, members, settings, feed, _logger);
         gateway.Advice = () => bootstrap.Advice;
-        LeaderTaskRunner leaderTasks = new(node, proposer, feed, leaderState, featureLevels, bootstrap, settingsProvider, clock, _logger);
+        VolumeDirectoryTask directories = new(node, proposer, feed, CreateClient, () => historyGuard.LostHistory is not null, time);
+        VolumeRpcHandler volumes = new(node, proposer, feed, directories, time);
+        LeaderTaskRunner leaderTasks = new(
+            node, proposer, feed, leaderState, featureLevels, bootstrap, volumes, settingsProvider, clock, _logger);
         node.Cluster.LeaderChanged += (_, _) => leaderTasks.Wake(); // A new leader reports no status until it has started its tasks.
         BalancerTask balancer = new(node, proposer, feed, leaderState, settingsProvider, time, _logger);
         AutoscalerTask autoscaler = new(node, proposer, feed, leaderState, settingsProvider, time, _logger);
@@ -83,7 +88,7 @@ internal sealed class MonitorDaemon(
         MonitorJoinTask joins = new(node, proposer, members, gateway, feed, settings, time, _logger);
         HealthReportBuilder health = new(
             node, leaderState, historyGuard, settingsProvider, members, featureLevels, joins, statPoller, clocks, exitReports, history,
-            time);
+            volumes, time);
         StatusRpcHandler status = new(node, feed, leaderState, settingsProvider, monitors, health);
         metricsHandler = new MonitorMetricsHandler(
             node, feed, leaderState, settingsProvider, health, status, statCollector, gateway, members, time);
@@ -95,12 +100,12 @@ internal sealed class MonitorDaemon(
         MembershipRpcHandler membershipRpcHandler = new(node, proposer, gateway, members, settings);
         Rpc = new MonitorRpcService(
             gateway,
-            new CommandRpcHandler(proposer, feed, settingsProvider, status, safety, membershipRpcHandler, identity, _logger),
+            new CommandRpcHandler(proposer, feed, settingsProvider, status, safety, membershipRpcHandler, volumes, identity, _logger),
             new OsdRpcHandler(proposer, feed, leaderState, historyGuard, leaderTasks, settings, time),
             new MapRpcHandler(feed, settings),
             status, monitors, safety, exitReports, crashRpcHandler, membershipRpcHandler,
             new VersionRpcHandler(members, gateway, settings, feed),
-            new BackupRpcHandler(node, feed, time),
+            new BackupRpcHandler(node, feed, time), volumes,
             feed, events, leaders, lifetime);
         _work =
         [
@@ -112,7 +117,7 @@ internal sealed class MonitorDaemon(
             joins.RunAsync,
             new DivergentLogHandler(node, feed, gateway, leaders, settings, time, _logger).RunAsync,
             featureLevels.RunAsync, clocks.RunAsync, proposer.RunAsync, leaderTasks.RunAsync, balancer.RunAsync, autoscaler.RunAsync,
-            statPoller.RunAsync, healthWatcher.RunAsync, mutes.RunAsync, metrics.RunAsync,
+            statPoller.RunAsync, healthWatcher.RunAsync, mutes.RunAsync, metrics.RunAsync, directories.RunAsync,
             new CertificateRenewer(identity, issuer.RenewOwnCertificateAsync, _logger).RunAsync,
             TrackRevocationsAsync,
             stop => crashes.SendAsync(crashRpcHandler.SendToLeaderAsync, stop),
@@ -146,6 +151,9 @@ internal sealed class MonitorDaemon(
         _leaders?.Dispose();
         _stop.Dispose();
     }
+
+    private CairnClient CreateClient() =>
+        new(CairnClientOptions.ForMonitor(settingsProvider.Config, identity, settings.Self.Address) with { LoggerFactory = logs });
 
     private Task<RaftNode> CreateRaftNodeAsync(CancellationToken cancellationToken)
     {

@@ -70,7 +70,11 @@ internal static class MonitorHost
                 services.GetRequiredService<MonitorMembership>().GetRejectionReason,
                 nameof(MonitorRpcService.Probe),
                 nameof(CertificateIssuer.Renew),
-                nameof(CertificateIssuer.Redeem)),
+                nameof(CertificateIssuer.Redeem))
+            {
+                // The service rejects it too, but first records that the process is alive and that its volumes are blocked.
+                IsExemptClientRequest = static request => request is Maps.Commands.Command { Volume.Heartbeat: not null },
+            },
             allowAnonymous: true);
         // DotNext logs a warning for every failed heartbeat to a monitor that is down, so it is filtered. A health check reports that once.
         DaemonHost.SetMinimumLevel(config);

@@ -17,6 +17,9 @@ internal sealed class MonitorSettingsProvider(
     private volatile CachedSettings _cachedSettings = new(
         ImmutableSortedDictionary<ConfigKey, string>.Empty, new EffectiveConfig(config), initial);
 
+    /// <summary>The configuration at startup, without the central options.</summary>
+    public CairnConfig Config => config;
+
     public MonitorSettings Current => Latest.Settings;
 
     /// <summary>The effective configuration.</summary>

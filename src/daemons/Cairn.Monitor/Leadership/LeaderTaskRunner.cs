@@ -13,6 +13,7 @@ using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Quotas;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
+using Cairn.Monitor.Volumes;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Leadership;
@@ -25,6 +26,7 @@ internal sealed class LeaderTaskRunner(
     LeaderState leaderState,
     FeatureLevelNegotiator featureLevels,
     ClusterBootstrapGuard bootstrap,
+    VolumeRpcHandler volumes,
     MonitorSettingsProvider settings,
     ClusterClock clock,
     ILogger logger)
@@ -159,7 +161,9 @@ internal sealed class LeaderTaskRunner(
             PurgeCompletionDetector.Evaluate(map, () => GetPgViews(map)).Select(purged => new Change { NamespacesRemoved = purged }));
         changes.AddRange(
             TrimCompletionDetector.Evaluate(map, () => GetPgViews(map)).Select(trimmed => new Change { SnapshotsTrimmed = trimmed }));
-        if (SnapshotScheduleEvaluator.FindDueSchedules(map, clock.WallMs).Any() && now - _snapshotsDueAt >= SnapshotRetryIntervalMs)
+        changes.AddRange(volumes.Evaluate(state));
+        if (SnapshotScheduleEvaluator.FindDueSchedules(map, state.Volumes, clock.WallMs).Any()
+            && now - _snapshotsDueAt >= SnapshotRetryIntervalMs)
         {
             _snapshotsDueAt = now;
             changes.Add(new Change { SnapshotsDue = new SnapshotsDue() });
@@ -180,6 +184,7 @@ internal sealed class LeaderTaskRunner(
         long[] expiries =
         [
             .. map.Blocklist.Values,
+            .. state.Volumes.Pools.Values.Where(static p => !p.Trash.IsEmpty).Select(static p => p.Trash.Min.PurgeAtMs),
             .. state.Mutes.Values.Select(static m => m.UntilUnixMs).Where(static until => until > 0),
             .. map.Namespaces.Values.Select(static n => n.Removal).Where(static r => r is { IsBeingDeleted: false }).Select(
                 static r => r!.PurgeAtMs),

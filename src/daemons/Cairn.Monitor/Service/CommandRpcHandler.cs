@@ -11,6 +11,7 @@ using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Wire;
+using Cairn.Monitor.Volumes;
 using Cairn.Security;
 using Microsoft.Extensions.Logging;
 
@@ -24,6 +25,7 @@ internal sealed class CommandRpcHandler(
     StatusRpcHandler status,
     SafetyRpcHandler safety,
     MembershipRpcHandler members,
+    VolumeRpcHandler volumes,
     EntityIdentity identity,
     ILogger logger)
 {
@@ -41,6 +43,12 @@ internal sealed class CommandRpcHandler(
 
         // The first leader creates the cluster immediately. An earlier caller waits for that.
         await feed.WaitForEpochAsync(new Epoch(1), cancellationToken);
+        Sender sender = new() { Entity = caller.ToString(), Address = address };
+        if (command.Volume is not null)
+        {
+            return await volumes.SubmitAsync(command, sender, cancellationToken);
+        }
+
         // A retried command skips the checks and gets its earlier result again.
         bool isRetry = command.Id.Length == 16 && feed.State.Commands.Find(WireGuid.Read(command.Id)) is not null;
         if (!isRetry && command.HealthMute is { Sticky: false } mute && !await IsHealthCheckActiveAsync(mute.Code, cancellationToken))
@@ -67,6 +75,11 @@ internal sealed class CommandRpcHandler(
                 ErrorCode.UnsafeToStop, $"{unsafeReason}. Nothing was changed; use --force to enter maintenance mode anyway").ToWire();
         }
 
+        if (!isRetry && command.PoolRemove is { } pool && await safety.CheckPoolRemovalAsync(pool, cancellationToken) is { } contents)
+        {
+            return ChangeResult.Refused(ErrorCode.ConfirmationRequired, contents).ToWire();
+        }
+
         if (!isRetry && await members.PrepareCommandAsync(command, cancellationToken) is { } membershipError)
         {
             return ChangeResult.Refused(membershipError.Code, membershipError.Message).ToWire();
@@ -78,7 +91,6 @@ internal sealed class CommandRpcHandler(
             return ChangeResult.Refused(ErrorCode.CertificateInvalid, caError).ToWire();
         }
 
-        Sender sender = new() { Entity = caller.ToString(), Address = address };
         ChangeResult result = await proposer.ProposeAsync(
             new Change { Command = settings.Current.Pools.ApplyTo(command), Sender = sender }, cancellationToken);
         if (result.Status == CommandStatus.Ok && !isRetry)

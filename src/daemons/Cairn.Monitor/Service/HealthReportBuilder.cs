@@ -9,6 +9,7 @@ using Cairn.Monitor.State;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Metrics;
 using Cairn.Monitor.State.Stats;
+using Cairn.Monitor.Volumes;
 
 namespace Cairn.Monitor.Service;
 
@@ -25,6 +26,7 @@ internal sealed class HealthReportBuilder(
     ClockSkewTracker clocks,
     ExitReportRegistry exitReports,
     HealthHistory history,
+    VolumeRpcHandler volumes,
     TimeProvider time)
 {
     /// <param name="isProvisional">Whether this monitor has not received all reports yet.</param>
@@ -68,5 +70,7 @@ internal sealed class HealthReportBuilder(
         JoinPendingReasons = joins.PendingReasons,
         Versions = featureLevels.GetMixedVersions(stats),
         LostHistory = historyGuard.LostHistory,
+        BlockedVolumes = volumes.BlockedVolumes,
+        CatalogProblems = volumes.CatalogProblems,
     };
 }

@@ -10,6 +10,7 @@ using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.Volumes;
 using Cairn.Security;
 using Grpc.Core;
 using Microsoft.Extensions.Hosting;
@@ -31,6 +32,7 @@ internal sealed class MonitorRpcService(
     MembershipRpcHandler members,
     VersionRpcHandler versions,
     BackupRpcHandler backups,
+    VolumeRpcHandler volumes,
     StateFeed feed,
     EventFeed events,
     LeaderTracker leaders,
@@ -40,6 +42,20 @@ internal sealed class MonitorRpcService(
     {
         RpcAuthorizer.RequireNonOsd(context);
         RpcAuthorizer.AuthorizeTokenRedemption(request, context);
+        if (request.Volume?.Heartbeat is not null && LeaderGateway.GetCredential(context) is var caller
+            && RpcAuthorizer.GetDenialReason(caller, feed.State.Map, Access.Read, static (caps, _) => caps.CanReadMaps) is { } denial)
+        {
+            // The process still has its volumes open, and its I/O is blocked. The leader has to know both.
+            return await leader.RouteToLeaderAsync<CommandResult>(
+                context,
+                _ =>
+                {
+                    volumes.RecordRejectedHeartbeat(caller.Name.ToString(), request.Volume, denial);
+                    throw RpcAuthorizer.CreateDeniedException(caller, feed.State.Map, denial);
+                },
+                (client, options) => client.SubmitCommandAsync(request, options));
+        }
+
         await RequireAccessAsync(
             context,
             RpcAuthorizer.GetRequiredAccess(request),

@@ -97,6 +97,12 @@ internal static class RpcAuthorizer
     /// <summary>Whether a client with the volumes profile is allowed to send the command, even if it can send no others.</summary>
     public static bool IsAllowedByVolumesProfile(Command command, MonCaps caps, OsdMap? map)
     {
+        if (command.Volume is not null)
+        {
+            return caps.CanReadMaps; // The state machine checks the access to each volume, once it has resolved the name.
+        }
+
+        // The other commands, except those for the lock, are accepted only until the monitors own the catalog.
         (long Pool, string Name)[] namespaces = command.ActionCase switch
         {
             Command.ActionOneofCase.NamespaceAcquire => [(command.NamespaceAcquire.Pool, command.NamespaceAcquire.Namespace)],
@@ -111,7 +117,8 @@ internal static class RpcAuthorizer
             _ => [],
         };
         return namespaces.Length > 0 && namespaces.All(n =>
-            VolumeNamespace.IsVolume(n.Name) && map?.Pools.GetValueOrDefault(n.Pool) is { } found && caps.VolumePools.Contains(found.Name));
+            VolumeNamespace.IsVolume(n.Name) && map?.Pools.GetValueOrDefault(n.Pool) is { } found
+            && caps.GetVolumeAccess(found.Name, n.Name[VolumeNamespace.Prefix.Length..]) >= VolumeAccess.Use);
     }
 
     /// <summary>

@@ -45,6 +45,25 @@ internal sealed class SafetyRpcHandler(
         return map.IsUp(osd) ? null : SafeToDestroyChecker.Check(map, [osd], pgs).Reason; // An OSD that is up is refused elsewhere.
     }
 
+    /// <returns>The reason why a pool cannot be removed without confirmation, or null if its PGs have reported no objects.</returns>
+    public async Task<string?> CheckPoolRemovalAsync(PoolRemove command, CancellationToken cancellationToken)
+    {
+        // The state machine has more specific refusals for the other cases, such as a pool with volumes.
+        if (command.Confirm || command.Force || command.ConfirmName != command.Name
+            || feed.State.Map!.FindPool(command.Name) is not { } pool || pool.Flags.HasFlag(PoolFlags.NoDelete)
+            || feed.State.Volumes.Pools.GetValueOrDefault(pool.Id) is { Volumes.IsEmpty: false })
+        {
+            return null;
+        }
+
+        (_, PgView[] pgs) = await GetReportedPgsAsync(cancellationToken);
+        long objects = pgs.Where(v => v.Pg.Pool == pool.Id).Sum(static v => (long)(v.Stat?.Objects ?? 0))
+            - (pool.Flags.HasFlag(PoolFlags.VolumeCatalog) ? 1 : 0); // The empty volume directory.
+        return objects > 0
+            ? $"pool '{pool.Name}' contains {objects} object(s); use --yes-i-really-mean-it to delete them permanently"
+            : null;
+    }
+
     /// <param name="inMaintenance">
     /// The OSDs in maintenance. They may still be running, but they and the monitors on their hosts may stop at any moment.
     /// </param>

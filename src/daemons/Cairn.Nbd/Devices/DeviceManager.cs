@@ -33,7 +33,7 @@ internal sealed class DeviceManager(
             // Lost and detached devices no longer write. All others must be registered before the first client connects.
             if (backend.IsExclusive && !lost.Contains(number) && !detached.Contains(number))
             {
-                context.Writers.TryAddDevice(backend, backend.Id);
+                context.Writers.TryAddDevice(backend, (backend.Pool, backend.Id));
             }
 
             _resuming[backend.Key] = ResumeAsync(number, backend);
@@ -60,7 +60,7 @@ internal sealed class DeviceManager(
         try
         {
             await RequireAttachableAsync(volume, backend, cancellationToken).ConfigureAwait(false);
-            if (backend.IsExclusive && !context.Writers.TryAddDevice(backend, backend.Id))
+            if (backend.IsExclusive && !context.Writers.TryAddDevice(backend, (backend.Pool, backend.Id)))
             {
                 throw new AttachException(
                     ErrorCode.VolumeInUse, $"volume {volume} is open for writing by an NBD client on this host; stop that client first");

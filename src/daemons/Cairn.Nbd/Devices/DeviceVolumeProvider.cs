@@ -1,4 +1,4 @@
-using Cairn.Maps.Namespaces;
+using Cairn.Client;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
 using Cairn.Volumes.Writing;
@@ -9,7 +9,7 @@ namespace Cairn.Nbd.Devices;
 internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalClientIdSet localClientIds) : IDeviceVolumeProvider
 {
     public Task<Export> OpenAsync(string volume, CancellationToken cancellationToken) =>
-        exportManager.OpenAsync(volume, caller: null, cancellationToken);
+        exportManager.OpenAsync(volume, caller: null, isNewClient: static () => true, cancellationToken);
 
     public Task<Export> OpenAsync(DeviceBackendId backend, CancellationToken cancellationToken) =>
         exportManager.OpenAsync(backend.Pool, backend.Id, backend.Snapshot, backend.IsShared, cancellationToken);
@@ -27,21 +27,21 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
     /// <summary>
     /// Describes the other lock owners that may still be alive and do not share the volume with this host. Returns null if there are none.
     /// </summary>
-    public static string? FindAcquireConflict(NamespaceState state, bool isShared, LocalClientIdSet localClientIds) =>
-        state.Writers.Where(w => !localClientIds.Contains(w.Incarnation) && !(isShared && w.IsShared)).ToArray() is [_, ..] others
-            ? $"is locked by {ClusterLockProvider.FormatWriters(others)}"
+    public static string? FindAcquireConflict(NamespaceLock state, bool isShared, LocalClientIdSet localClientIds) =>
+        state.Owners.Where(w => !localClientIds.Contains(w.ClientId) && !(isShared && w.IsShared)).ToArray() is [_, ..] others
+            ? $"is locked by {ExclusiveLock.FormatOwners(others)}"
             : null;
 
     /// <summary>
     /// A device may resume only if this host owned the lock the entire time. If the volume is now unlocked, another client may have written
     /// to it in between, and the kernel's cached data would be stale.
     /// </summary>
-    public static string? FindResumeConflict(NamespaceState state, bool isShared, LocalClientIdSet localClientIds) =>
+    public static string? FindResumeConflict(NamespaceLock state, bool isShared, LocalClientIdSet localClientIds) =>
         FindAcquireConflict(state, isShared, localClientIds)
-            ?? (state.Writers.Any(w => localClientIds.Contains(w.Incarnation)) ? null : "was taken over by another process");
+            ?? (state.Owners.Any(w => localClientIds.Contains(w.ClientId)) ? null : "was taken over by another process");
 
     private static async Task<string?> AcquireLockOrGetConflictAsync(
-        Export export, Func<NamespaceState, string?> findConflict, CancellationToken cancellationToken)
+        Export export, Func<NamespaceLock, string?> findConflict, CancellationToken cancellationToken)
     {
         string? conflict = null;
         try

@@ -1,4 +1,4 @@
-using Cairn.Hosting.Wire;
+using Cairn.Messaging.Wire;
 using Cairn.Nbd.Devices.Freezing;
 using Grpc.Core;
 

@@ -1,6 +1,6 @@
 using Cairn.Client;
-using Cairn.Hosting.Wire;
 using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
 using Grpc.Core;

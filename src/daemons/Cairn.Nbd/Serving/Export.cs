@@ -6,17 +6,20 @@ namespace Cairn.Nbd.Serving;
 /// <summary>
 /// A volume that is shared by this server's clients. Once a write is acknowledged on one connection, it is visible on all others.
 /// </summary>
-internal sealed class Export(VolumePool pool, Volume volume)
+internal sealed class Export(Volume volume)
 {
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public Volume Volume => volume;
 
     /// <summary>The pool ID.</summary>
-    public long Pool => pool.Id;
+    public long Pool => volume.Info.PoolId;
 
     /// <summary>The number of connections that use the export. Guarded by the lock of <see cref="ExportManager"/>.</summary>
     public int ReferenceCount { get; set; }
+
+    /// <summary>Why a client that may have used an earlier server must not use this export, or null if it may.</summary>
+    public VolumeException? ResumeRefusal { get; init; }
 
     /// <summary>The wait reason that was last logged.</summary>
     public string? LoggedWaitReason { get; set; }
@@ -27,7 +30,7 @@ internal sealed class Export(VolumePool pool, Volume volume)
     public ExportInfo Info => new(volume.Info.ToString(), volume.Size, volume.IsReadOnly);
 
     /// <summary>Rereads the volume's size after a request beyond its end, because it may have just grown.</summary>
-    public Task RefreshSizeAsync() => pool.RefreshOpenVolumesAsync();
+    public async Task RefreshSizeAsync() => await volume.RefreshAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     public void SetClosed() => _closed.SetResult();
 }

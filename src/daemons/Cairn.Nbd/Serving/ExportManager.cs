@@ -1,9 +1,9 @@
-using System.Collections.Concurrent;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
 using Cairn.Nbd.Protocol;
-using Cairn.Objects.Operations;
 using Cairn.Volumes;
 using Microsoft.Extensions.Logging;
 
@@ -24,9 +24,8 @@ internal sealed class ExportManager(
     CairnClient client, IReadOnlyList<ExportName> allowedExports, bool isReadOnly, bool isShared, string endpointId,
     LocalWriterRegistry writers, ILogger logger)
 {
-    private readonly ConcurrentDictionary<long, VolumePool> _pools = [];
     private readonly Lock _lock = new();
-    private readonly Dictionary<string, Export> _open = [];
+    private readonly Dictionary<(long Pool, string Id, long Snapshot, bool IsReadOnly), Export> _open = [];
 
     /// <summary>Determines which clients may write.</summary>
     public WriterAdmissionPolicy WriterAdmissionPolicy { get; } = new(endpointId, writers);
@@ -50,43 +49,50 @@ internal sealed class ExportManager(
     public async Task<ExportInfo> GetExportInfoAsync(
         string name, ClientPermissions? caller, bool includeSnapshots, CancellationToken cancellationToken)
     {
-        (VolumePool pool, string volume, _) = await ResolveExportAsync(name, cancellationToken).ConfigureAwait(false);
-        VolumeInfo info = await GetVolumeInfoAsync(pool, volume, cancellationToken).ConfigureAwait(false);
-        return !IsAuthorized(info, caller)
-            ? throw CreateAccessDeniedException(name, caller)
-            : new ExportInfo(info.ToString(), info.Size, IsReadOnly(info))
+        (VolumePool pool, VolumeInfo info, _) = await FindAsync(name, caller, cancellationToken).ConfigureAwait(false);
+        IReadOnlyList<VolumeSnapshot> snapshots =
+            includeSnapshots ? await pool.Snapshots.ListAsync(info, cancellationToken).ConfigureAwait(false) : [];
+        return new ExportInfo(info.ToString(), info.Size, IsReadOnly(info, caller))
         {
-            Snapshots = includeSnapshots ? await ListEarlierSnapshotsAsync(pool, info, cancellationToken).ConfigureAwait(false) : [],
+            Snapshots = [.. snapshots.TakeWhile(s => s.Id != info.SnapshotId).Select(static s => KeyValuePair.Create(s.Label, s.Id))],
         };
     }
 
     /// <summary>
     /// Opens an export, or adds a reference if it is already open. Pass the result to <see cref="CloseAsync"/> when done.
     /// </summary>
-    /// <inheritdoc cref="GetExportInfoAsync" path="/exception"/>
-    public async Task<Export> OpenAsync(string name, ClientPermissions? caller, CancellationToken cancellationToken)
+    /// <param name="isNewClient">Whether the client is certain not to have used an earlier server. This is expensive to find out.</param>
+    /// <inheritdoc cref="GetExportInfoAsync"/>
+    public async Task<Export> OpenAsync(string name, ClientPermissions? caller, Func<bool> isNewClient, CancellationToken cancellationToken)
     {
-        (VolumePool pool, string volume, bool shares) = await ResolveExportAsync(name, cancellationToken).ConfigureAwait(false);
-        return await OpenAsync(
-            pool, () => GetVolumeInfoAsync(pool, volume, cancellationToken), shares, caller, cancellationToken).ConfigureAwait(false);
+        (VolumePool pool, VolumeInfo info, bool shares) = await FindAsync(name, caller, cancellationToken).ConfigureAwait(false);
+        Export export = await OpenAsync(pool, info, shares, IsReadOnly(info, caller), isNewClient, cancellationToken).ConfigureAwait(false);
+        if (!IsAuthorized(export.Volume, caller))
+        {
+            await CloseAsync(export).ConfigureAwait(false);
+            throw CreateAccessDeniedException($"the parent of '{name}'", caller);
+        }
+
+        return export;
     }
 
-    /// <summary>Opens a volume by its ID for a local user, regardless of its current name.</summary>
+    /// <summary>Opens the volume of a device that an earlier process has served, regardless of its current name.</summary>
     /// <param name="snapshot">The snapshot ID, or 0 for the live volume.</param>
-    /// <exception cref="VolumeNotFoundException">The volume or the snapshot no longer exists.</exception>
+    /// <exception cref="VolumeNotFoundException">The volume or the snapshot no longer exists, or its content has been replaced.</exception>
     public async Task<Export> OpenAsync(long poolId, string id, long snapshot, bool shares, CancellationToken cancellationToken)
     {
         string name = client.Map.Pools.GetValueOrDefault(poolId)?.Name
             ?? throw new VolumeNotFoundException($"pool {poolId} of volume {id} no longer exists", ErrorCode.PoolNotFound);
-        VolumePool pool = await GetPoolAsync(name, cancellationToken).ConfigureAwait(false);
-        return await OpenAsync(pool, FindAsync, shares, caller: null, cancellationToken).ConfigureAwait(false);
-
-        async Task<VolumeInfo> FindAsync()
+        VolumePool pool = await VolumePool.OpenAsync(client, name, cancellationToken).ConfigureAwait(false);
+        VolumeInfo info = await GetInfoAsync(pool, VolumeReference.FromId(id), snapshot == 0 ? null : $"{snapshot}", cancellationToken)
+            .ConfigureAwait(false);
+        try
         {
-            VolumeInfo live = await pool.GetByIdAsync(id, cancellationToken).ConfigureAwait(false);
-            return snapshot == 0
-                ? live
-                : await GetVolumeInfoAsync(pool, $"{live.Name}@{snapshot}", cancellationToken).ConfigureAwait(false);
+            return await OpenAsync(pool, info, shares, IsReadOnly(info, null), isNewClient: null, cancellationToken).ConfigureAwait(false);
+        }
+        catch (VolumeException e) when (e.Reason is ErrorCode.VolumeInvalidated or ErrorCode.VolumeRestoring or ErrorCode.VolumeIncomplete)
+        {
+            throw new VolumeNotFoundException(e.Message, e.Reason);
         }
     }
 
@@ -110,9 +116,10 @@ internal sealed class ExportManager(
         {
             lock (_lock)
             {
-                if (_open.GetValueOrDefault(export.Volume.Info.Key) == export)
+                var key = GetKey(export.Volume.Info, export.Volume.IsReadOnly);
+                if (_open.GetValueOrDefault(key) == export)
                 {
-                    _open.Remove(export.Volume.Info.Key);
+                    _open.Remove(key);
                 }
             }
 
@@ -130,10 +137,10 @@ internal sealed class ExportManager(
         {
             try
             {
-                VolumePool volumes = await GetPoolAsync(pool, cancellationToken).ConfigureAwait(false);
+                VolumePool volumes = await VolumePool.OpenAsync(client, pool, cancellationToken).ConfigureAwait(false);
                 await foreach (VolumeInfo volume in volumes.ListAsync(cancellationToken).ConfigureAwait(false))
                 {
-                    if (IsAuthorized(volume, caller)
+                    if (Allows(caller, volume, Access.Read)
                         && (allowedExports.Count == 0 || allowedExports.Any(n => n.ToString() == volume.ToString())))
                     {
                         names.Add(volume.ToString());
@@ -150,12 +157,12 @@ internal sealed class ExportManager(
     }
 
     /// <summary>
-    /// Whether the client may still use the volume according to the newest map. Revoking capabilities also affects connected clients.
+    /// Whether the client may still use the volume according to the newest map. The server reads the ancestors of a clone with its own
+    /// capabilities, so the client needs access to them too.
     /// </summary>
-    public bool IsAuthorized(VolumeInfo volume, ClientPermissions? caller) =>
-        caller is null || (client.Map is var map && !caller.IsBlocklisted(map, 0)
-            && caller.GetCaps(map).Allows(
-                IsReadOnly(volume) ? Access.Read : Access.Read | Access.Write, volume.Pool, volume.Namespace, ""));
+    public bool IsAuthorized(Volume volume, ClientPermissions? caller) => caller is null
+        || (Allows(caller, volume.Info, volume.IsReadOnly ? Access.Read : Access.Read | Access.Write)
+            && volume.Ancestors.All(ancestor => Allows(caller, ancestor, Access.Read)));
 
     /// <summary>Logs when volumes become blocked or resume.</summary>
     public void LogBlockedVolumes()
@@ -176,45 +183,45 @@ internal sealed class ExportManager(
         }
     }
 
+    private static (long, string, long, bool) GetKey(VolumeInfo info, bool readOnly) => (info.PoolId, info.Id, info.SnapshotId, readOnly);
+
+    private static async Task<VolumeInfo> GetInfoAsync(
+        VolumePool pool, VolumeReference volume, string? snapshot, CancellationToken cancellationToken) => snapshot is null
+        ? await pool.GetAsync(volume, cancellationToken).ConfigureAwait(false)
+        : (await pool.Snapshots.GetAsync(volume, snapshot, cancellationToken).ConfigureAwait(false)).Volume;
+
+    private static ExportException CreateAccessDeniedException(string what, ClientPermissions? caller) => new(
+        OptionReplyType.Policy,
+        $"{caller?.Entity} is not allowed to use {what}; check its capabilities with 'cairn auth get {caller?.Entity}'");
+
+    /// <param name="isNewClient">Null for a device that is resumed, which refers to its volume by ID.</param>
     private async Task<Export> OpenAsync(
-        VolumePool pool, Func<Task<VolumeInfo>> find, bool shares, ClientPermissions? caller, CancellationToken cancellationToken)
+        VolumePool pool, VolumeInfo info, bool shares, bool readOnly, Func<bool>? isNewClient, CancellationToken cancellationToken)
     {
+        VolumeMode mode = readOnly ? VolumeMode.Read : shares ? VolumeMode.Write | VolumeMode.Shared : VolumeMode.Write;
         while (true)
         {
-            VolumeInfo info = await find().ConfigureAwait(false);
-            if (!IsAuthorized(info, caller))
+            if (TryAddReference(GetKey(info, readOnly), out Export? existing))
             {
-                throw CreateAccessDeniedException(info.ToString(), caller);
-            }
-
-            bool openShared = shares && !IsReadOnly(info);
-            if (TryAddReference(info.Key, out Export? shared))
-            {
-                if (!openShared || shared!.Volume.IsShared)
+                if (await CanJoinAsync(existing!, mode, isNewClient).ConfigureAwait(false))
                 {
-                    return shared!;
+                    return existing!;
                 }
 
-                await CloseAsync(shared).ConfigureAwait(false);
-                throw new ExportException(
-                    OptionReplyType.Policy, $"volume {info} is already open on this server in exclusive mode and cannot be shared");
-            }
-
-            if (shared is not null)
-            {
-                // Wait for the close to finish. A process owns a volume's lock only once, so the close would also release it for the new
-                // user.
-                await shared.Closed.WaitAsync(cancellationToken).ConfigureAwait(false);
                 continue;
             }
 
-            Volume volume = await (info.Snapshot.Length > 0
-                ? pool.Snapshots.OpenAsync(info.Name, info.Snapshot, cancellationToken)
-                : pool.OpenAsync(info.Name, isReadOnly, openShared, cancellationToken)).ConfigureAwait(false);
-            Export opened = new(pool, volume) { ReferenceCount = 1 };
+            if (existing is not null)
+            {
+                // A process owns a volume's lock only once, so the close in progress would also release it for the new user.
+                await existing.Closed.WaitAsync(cancellationToken).ConfigureAwait(false);
+                continue;
+            }
+
+            Export opened = await CreateExportAsync(pool, info, mode, isNewClient, cancellationToken).ConfigureAwait(false);
             lock (_lock)
             {
-                if (_open.TryAdd(info.Key, opened))
+                if (_open.TryAdd(GetKey(info, readOnly), opened))
                 {
                     return opened;
                 }
@@ -224,29 +231,78 @@ internal sealed class ExportManager(
         }
     }
 
+    /// <summary>Brings an open export up to date for a new client. If the client cannot use it, its reference is dropped.</summary>
+    /// <returns>False if the export's handle has become invalid, so that the volume has to be opened again.</returns>
+    private async Task<bool> CanJoinAsync(Export export, VolumeMode mode, Func<bool>? isNewClient)
+    {
+        if (export.ResumeRefusal is { } refusal && isNewClient?.Invoke() != true)
+        {
+            await CloseAsync(export).ConfigureAwait(false);
+            throw new VolumeException(refusal.Reason, refusal.Message);
+        }
+
+        try
+        {
+            await export.Volume.RefreshAsync().ConfigureAwait(false);
+            return !mode.HasFlag(VolumeMode.Shared) || export.Volume.IsShared ? true : throw new ExportException(
+                OptionReplyType.Policy,
+                $"volume {export.Volume.Info} is already open on this server in exclusive mode and cannot be shared");
+        }
+        catch (Exception e)
+        {
+            await CloseAsync(export).ConfigureAwait(false);
+            if (e is VolumeException { Reason: ErrorCode.VolumeInvalidated })
+            {
+                return false;
+            }
+
+            throw;
+        }
+    }
+
+    /// <summary>Opens a volume, unless its content was replaced while the client may have had it open through an earlier server.</summary>
+    private async Task<Export> CreateExportAsync(
+        VolumePool pool, VolumeInfo info, VolumeMode mode, Func<bool>? isNewClient, CancellationToken cancellationToken)
+    {
+        string name = isNewClient is null || info.SnapshotId != 0 ? "" : info.ToString();
+        Task<Volume> TryOpenAsync(bool isResuming) => pool.OpenAsync(
+            info, info.SnapshotId == 0 ? "" : $"{info.SnapshotId}", mode,
+            new VolumeOpen { Endpoint = endpointId, Resuming = isResuming, ExportName = name }, cancellationToken);
+        try
+        {
+            return new Export(await TryOpenAsync(isResuming: true).ConfigureAwait(false)) { ReferenceCount = 1 };
+        }
+        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInvalidated && isNewClient?.Invoke() == true)
+        {
+            return new Export(await TryOpenAsync(isResuming: false).ConfigureAwait(false)) { ReferenceCount = 1, ResumeRefusal = e };
+        }
+    }
+
     /// <returns>Whether a reference was added. If not, the export is being closed or is not open.</returns>
-    private bool TryAddReference(string key, out Export? export)
+    private bool TryAddReference((long, string, long, bool) key, out Export? export)
     {
         lock (_lock)
         {
             if (_open.TryGetValue(key, out export) && export.ReferenceCount > 0 && export.Volume.Lost.IsCompleted)
             {
-                // Its current users may still read. A new user reopens the volume and may write to it again.
+                // Its current users keep it. A new user reopens the volume and may write to it again.
                 _open.Remove(key);
                 export = null;
             }
 
-            bool isShared = export?.ReferenceCount > 0;
-            if (isShared)
+            bool isOpen = export?.ReferenceCount > 0;
+            if (isOpen)
             {
                 export!.ReferenceCount++;
             }
 
-            return isShared;
+            return isOpen;
         }
     }
 
-    private async Task<(VolumePool Pool, string Volume, bool Shares)> ResolveExportAsync(string name, CancellationToken cancellationToken)
+    /// <summary>Resolves an export's name. A caller without access does not learn whether it exists.</summary>
+    private async Task<(VolumePool Pool, VolumeInfo Info, bool Shares)> FindAsync(
+        string name, ClientPermissions? caller, CancellationToken cancellationToken)
     {
         ExportName? wanted = name.Length == 0 && allowedExports.Count == 1 ? allowedExports[0] : ExportName.Parse(name);
         string? volume = wanted?.ToString().Split('@')[0]; // Access to a volume includes its snapshots.
@@ -257,38 +313,25 @@ internal sealed class ExportManager(
                 OptionReplyType.Unknown, $"export '{name}' does not exist; export names have the form POOL/NAME or POOL/NAME:shared");
         }
 
-        bool shares = isShared || found.IsShared || offered.Any(static n => n.IsShared);
-        return (await GetPoolAsync(found.Pool, cancellationToken).ConfigureAwait(false), found.Volume, shares);
-    }
-
-    private async Task<VolumePool> GetPoolAsync(string name, CancellationToken cancellationToken)
-    {
-        long? id = client.Map.FindPool(name)?.Id;
-        if (id is { } poolId && _pools.TryGetValue(poolId, out VolumePool? pool))
+        try
         {
-            return pool;
+            VolumePool pool = await VolumePool.OpenAsync(client, found.Pool, cancellationToken).ConfigureAwait(false);
+            string[] parts = found.Volume.Split('@', 2);
+            VolumeInfo info = await GetInfoAsync(pool, parts[0], parts.ElementAtOrDefault(1), cancellationToken).ConfigureAwait(false);
+            return Allows(caller, info, Access.Read)
+                ? (pool, info, isShared || found.IsShared || offered.Any(static n => n.IsShared))
+                : throw CreateAccessDeniedException($"'{name}'", caller);
         }
-
-        pool = await VolumePool.OpenAsync(client, name, endpointId, cancellationToken).ConfigureAwait(false);
-        return _pools.GetOrAdd(pool.Id, pool);
+        catch (CairnException) when (caller?.GetCaps(client.Map).Allows(Access.Read, found.Pool, VolumeNamespace.Prefix, "") == false)
+        {
+            throw CreateAccessDeniedException($"'{name}'", caller);
+        }
     }
 
-    private bool IsReadOnly(VolumeInfo volume) => isReadOnly || volume.Snapshot.Length > 0;
+    private bool IsReadOnly(VolumeInfo volume, ClientPermissions? caller) =>
+        isReadOnly || volume.SnapshotId != 0 || !Allows(caller, volume, Access.Write);
 
-    /// <param name="volume">The volume's name, optionally followed by "@" and a snapshot's name.</param>
-    private static async Task<VolumeInfo> GetVolumeInfoAsync(VolumePool pool, string volume, CancellationToken cancellationToken) =>
-        volume.Split('@', 2) is [var name, var snapshot]
-            ? (await pool.Snapshots.GetAsync(name, snapshot, cancellationToken).ConfigureAwait(false)).Volume
-            : await pool.GetAsync(volume, cancellationToken).ConfigureAwait(false);
-
-    private static async Task<IReadOnlyList<KeyValuePair<string, long>>> ListEarlierSnapshotsAsync(
-        VolumePool pool, VolumeInfo volume, CancellationToken cancellationToken) =>
-        [
-            .. (await pool.Snapshots.ListAsync(volume.Name, cancellationToken).ConfigureAwait(false))
-                .TakeWhile(s => s.Label != volume.Snapshot).Select(static s => KeyValuePair.Create(s.Label, s.Id)),
-        ];
-
-    private static ExportException CreateAccessDeniedException(string name, ClientPermissions? caller) =>
-        new(OptionReplyType.Policy,
-            $"{caller?.Entity} is not allowed to use '{name}'; check its capabilities with 'cairn auth get {caller?.Entity}'");
+    private bool Allows(ClientPermissions? caller, VolumeInfo volume, Access needed) => caller is null
+        || (client.Map is OsdMap map && !caller.IsBlocklisted(map, 0) && map.Pools.TryGetValue(volume.PoolId, out Pool? pool)
+            && caller.GetCaps(map).Allows(needed, pool.Name, VolumeNamespace.GetName(volume.Id), ""));
 }

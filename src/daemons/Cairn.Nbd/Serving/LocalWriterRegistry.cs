@@ -12,14 +12,14 @@ internal sealed class LocalWriterRegistry
     /// <summary>
     /// The volume ID of each device. Keys are compared by reference, because two attempts to attach a volume may be in progress.
     /// </summary>
-    private readonly Dictionary<object, string> _devices = new(ReferenceEqualityComparer.Instance);
+    private readonly Dictionary<object, (long Pool, string Id)> _devices = new(ReferenceEqualityComparer.Instance);
 
     /// <returns>False if the volume is attached to this host.</returns>
     public bool TryAddClient(VolumeClient client)
     {
         lock (_lock)
         {
-            if (_devices.ContainsValue(client.Volume.Info.Id))
+            if (_devices.ContainsValue(client.VolumeId))
             {
                 return false;
             }
@@ -38,14 +38,14 @@ internal sealed class LocalWriterRegistry
     }
 
     /// <param name="device">A device that is writable and not shared with other hosts.</param>
-    /// <param name="volume">The volume ID.</param>
+    /// <param name="volume">The pool ID and the volume ID.</param>
     /// <returns>False if NBD clients are writing to the volume.</returns>
-    public bool TryAddDevice(object device, string volume)
+    public bool TryAddDevice(object device, (long Pool, string Id) volume)
     {
         lock (_lock)
         {
             // Clients that have lost the lock do not count, because their writes are no longer applied.
-            if (_clients.Any(c => c.Volume.Info.Id == volume && !c.Volume.Lost.IsCompleted))
+            if (_clients.Any(c => c.VolumeId == volume && !c.Volume.Lost.IsCompleted))
             {
                 return false;
             }

@@ -77,7 +77,7 @@ internal sealed class NbdConnection(
             export,
             negotiatedOptions,
             share,
-            () => exportManager.IsAuthorized(export.Volume.Info, _caller),
+            () => exportManager.IsAuthorized(export.Volume, _caller),
             () => exportManager.WriterAdmissionPolicy.AdmitAsync(client),
             OnLockLost);
         // On shutdown, reading stops, but requests that were already received are completed.
@@ -164,7 +164,7 @@ internal sealed class NbdConnection(
                         await exportManager.CloseAsync(previous).ConfigureAwait(false);
                     }
 
-                    _export = await exportManager.OpenAsync(use.Name, _caller, cancellationToken).ConfigureAwait(false);
+                    _export = await exportManager.OpenAsync(use.Name, _caller, IsNewProcess, cancellationToken).ConfigureAwait(false);
                     return nbdHandshake.OnExportFound(_export.Info);
                 case FindExportStep find:
                     return nbdHandshake.OnExportFound(
@@ -174,7 +174,7 @@ internal sealed class NbdConnection(
                     return nbdHandshake.OnExportsListed(await exportManager.ListAsync(_caller, cancellationToken).ConfigureAwait(false));
             }
         }
-        catch (Exception e) when (e is ExportException or VolumeException or CairnException)
+        catch (Exception e) when (e is ExportException or CairnException)
         {
             ticket.LogRejection(e.Message);
             return nbdHandshake.Reject(
@@ -183,6 +183,8 @@ internal sealed class NbdConnection(
                 e.Message);
         }
     }
+
+    private bool IsNewProcess() => ClientProcess.FindStartTime(socket) > ClientProcess.OwnStartTime;
 
     private async Task StartTlsAsync(CancellationToken cancellationToken)
     {

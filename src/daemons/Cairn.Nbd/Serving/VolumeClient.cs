@@ -10,6 +10,9 @@ internal sealed class VolumeClient(Volume volume, Func<TimeSpan?> findStartTime)
 
     public Volume Volume => volume;
 
+    /// <summary>The identity of the volume. Its ID is unique only within its pool.</summary>
+    public (long Pool, string Id) VolumeId => (volume.Info.PoolId, volume.Info.Id);
+
     /// <summary>The start time of the client's process, or null if it is unknown.</summary>
     public TimeSpan? StartTime => _startTime.Value;
 }

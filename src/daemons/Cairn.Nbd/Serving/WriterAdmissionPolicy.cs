@@ -1,6 +1,5 @@
-using Cairn.Maps.Namespaces;
+using Cairn.Client;
 using Cairn.Volumes;
-using Cairn.Volumes.Writing;
 
 namespace Cairn.Nbd.Serving;
 
@@ -11,18 +10,19 @@ namespace Cairn.Nbd.Serving;
 /// </summary>
 /// <param name="endpointId">
 /// The identifier of the endpoint at which clients reach this server and reached its predecessor. See
-/// <see cref="NamespaceWriter.Endpoint"/>.
+/// <see cref="NamespaceLockOwner.Endpoint"/>.
 /// </param>
 internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegistry writers)
 {
     private readonly Lock _lock = new();
     private readonly HashSet<VolumeClient> _clients = [];
+    private readonly HashSet<VolumeClient> _admitted = [];
 
     /// <summary>
     /// The processes that had a volume open when its lock was lost, and whose connection has since ended without a clean disconnect. Each
     /// is identified by the volume ID and its own start time.
     /// </summary>
-    private readonly HashSet<(string Volume, TimeSpan Start)> _stale = [];
+    private readonly HashSet<((long, string) Volume, TimeSpan Start)> _stale = [];
 
     /// <summary>Registers a client of a volume. Pass the result to <see cref="Unregister"/> when it is done.</summary>
     /// <param name="findStartTime">Returns the start time of the client's process, or null if it is unknown.</param>
@@ -48,6 +48,19 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         }
 
         await client.Volume.AcquireLockAsync(state => GetRefusalReason(client, state)).ConfigureAwait(false);
+        lock (_lock)
+        {
+            // To the monitors, all clients of this server are one writer.
+            if (client.Volume is { Info.HasStrictLock: true, IsShared: false }
+                && _admitted.Any(other => other.Volume == client.Volume && other.StartTime != client.StartTime))
+            {
+                throw new VolumeLockException(
+                    $"volume {client.Volume.Info} has a strict lock, which another process on this host holds",
+                    code: ErrorCode.VolumeInUse);
+            }
+
+            _admitted.Add(client);
+        }
     }
 
     /// <param name="disconnectedCleanly">
@@ -56,13 +69,14 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     public void Unregister(VolumeClient client, bool disconnectedCleanly)
     {
         writers.RemoveClient(client);
-        string volume = client.Volume.Info.Id;
+        (long, string) volume = client.VolumeId;
         bool isStale = client.Volume.Lost.IsCompleted;
         // There is almost never anything to add or remove, and then the process need not be identified.
         TimeSpan? start = isStale || FindStaleProcesses(volume).Length > 0 ? client.StartTime : null;
         lock (_lock)
         {
             _clients.Remove(client);
+            _admitted.Remove(client);
             if (start is { } startTime && disconnectedCleanly)
             {
                 _stale.Remove((volume, startTime));
@@ -74,24 +88,16 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         }
     }
 
-    private string? GetRefusalReason(VolumeClient client, NamespaceState state)
+    private string? GetRefusalReason(VolumeClient client, NamespaceLock state)
     {
-        Volume volume = client.Volume;
-        bool wasTakenOver = state.WasTakenOverFrom(endpointId);
-        if (wasTakenOver && state.Writers.Any(w => !w.HasEndpoint(endpointId) && !(w.IsShared && volume.IsShared)))
-        {
-            return $"the volume was taken over by {ClusterLockProvider.FormatWriters(state.Writers)}; "
-                + "run 'cairn volume break-lock' to break the lock";
-        }
-
-        TimeSpan[] stale = FindStaleProcesses(volume.Info.Id);
+        TimeSpan[] stale = FindStaleProcesses(client.VolumeId);
         if (stale.Length > 0 && client.StartTime is { } start && stale.Contains(start))
         {
             return "another client has written to the volume since this client opened it; restart this client";
         }
 
         // A client that is older than this server may have had the volume open through the previous server.
-        return wasTakenOver && !(client.StartTime > ClientProcess.OwnStartTime)
+        return state.TakenOverEndpoints.Contains(endpointId) && !(client.StartTime > ClientProcess.OwnStartTime)
             ? "another client has written to the volume, so this client's cached data may be stale; restart this client, "
                 + "and if the error persists, run 'cairn volume break-lock'"
             : null;
@@ -100,13 +106,13 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     /// <summary>
     /// Returns the start times of the processes that had this volume open when its lock was lost and have not disconnected cleanly.
     /// </summary>
-    private TimeSpan[] FindStaleProcesses(string volume)
+    private TimeSpan[] FindStaleProcesses((long, string) volume)
     {
         VolumeClient[] connected;
         TimeSpan[] disconnected;
         lock (_lock)
         {
-            connected = [.. _clients.Where(c => c.Volume.Info.Id == volume && c.Volume.Lost.IsCompleted)];
+            connected = [.. _clients.Where(c => c.VolumeId == volume && c.Volume.Lost.IsCompleted)];
             disconnected = [.. _stale.Where(o => o.Volume == volume).Select(static o => o.Start)];
         }
 

@@ -20,12 +20,13 @@ internal static class SnapshotOperationCommands
                 + "\"2026-12-21 14:00\" or \"2h ago\".",
             HelpName = "TIME",
         };
+        Option<bool> force = VolumeArguments.CreateForceOption("Restore the volume even if it is open.");
         Command restore = new(
             "restore",
             "Restore a volume to a snapshot. The volume must not be in use. Its current contents are saved as a new snapshot, "
             + "so that the restore can be undone.")
         {
-            path, at,
+            path, at, force,
         };
         restore.Aliases.Add("rollback");
         return restore.WithAction((cli, ct) =>
@@ -50,13 +51,17 @@ internal static class SnapshotOperationCommands
                     VolumeSnapshot target = time is { } when
                         ? await volumes.Snapshots.FindAsync(name, when, ct)
                         : await volumes.Snapshots.GetAsync(name, source.Snapshot!, ct);
-                    VolumeSnapshot before = null!;
+                    VolumeSnapshot? before = null;
                     await TransferProgress.RunAsync(
-                        cli, name, null, async count => before = await volumes.Snapshots.RestoreAsync(name, target.Label, count, ct));
-                    RestoreResultView view = new($"{source.Volume}", target.Label, target.Created.ToUnixTimeMilliseconds(), before.Label);
+                        cli,
+                        name,
+                        null,
+                        async count =>
+                            before = await volumes.Snapshots.RestoreAsync(target.Volume, $"{target.Id}", cli.Get(force), count, ct));
+                    RestoreResultView view = new($"{source.Volume}", target.Label, target.Created.ToUnixTimeMilliseconds(), before?.Label);
                     cli.Show(view, output => output.WriteLine(
-                        $"restored volume {view.Volume} to snapshot {view.Snapshot} ({SnapshotView.FormatLocalTime(view.CreatedUnixMs)}); "
-                        + $"to undo, run 'cairn volume restore {before}'"));
+                        $"restored volume {view.Volume} to snapshot {view.Snapshot} ({SnapshotView.FormatLocalTime(view.CreatedUnixMs)})"
+                        + (before is null || before.Id == target.Id ? "" : $"; to undo, run 'cairn volume restore {before}'")));
                 },
                 ct);
         });
@@ -110,10 +115,11 @@ internal static class SnapshotOperationCommands
             cli.Get(path),
             async (volumes, name) =>
             {
-                await TransferProgress.RunAsync(cli, name, null, count => volumes.Clones.FlattenAsync(name, count, ct));
-                VolumeInfo flat = await volumes.GetAsync(name, ct);
+                VolumeInfo clone = await volumes.GetAsync(name, ct);
+                await TransferProgress.RunAsync(cli, name, null, count => volumes.Clones.FlattenAsync(clone, count, ct));
+                VolumeInfo flat = await volumes.GetAsync(clone, ct);
                 string caveat = flat.IsClone ? "; its earlier snapshots still depend on the parent until they are removed" : "";
-                VolumeCommands.ShowResult(cli, flat, $"flattened volume {cli.Get(path)}{caveat}");
+                VolumeCommands.ShowResult(cli, flat, $"flattened volume {flat}{caveat}");
             },
             ct));
     }
@@ -127,7 +133,7 @@ internal static class SnapshotOperationCommands
             Arity = ArgumentArity.ZeroOrOne,
             CustomParser = static result => SnapshotPath.ParseAll(result, needsSnapshot: false).FirstOrDefault(),
         };
-        return new Command("diff", "List the extents of a volume that changed since a snapshot, at 4 KiB granularity. No data is read.")
+        return new Command("diff", "List the extents of a volume that changed since a snapshot, at 4 KiB granularity.")
         {
             from, to,
         }.WithAction((cli, ct) =>
@@ -145,7 +151,8 @@ internal static class SnapshotOperationCommands
                 async (volumes, name) =>
                 {
                     VolumeSnapshot since = await volumes.Snapshots.GetAsync(name, first.Snapshot!, ct);
-                    VolumeSnapshot? until = second.Snapshot is { } later ? await volumes.Snapshots.GetAsync(name, later, ct) : null;
+                    VolumeSnapshot? until =
+                        second.Snapshot is { } later ? await volumes.Snapshots.GetAsync(since.Volume, later, ct) : null;
                     if (since.Id > until?.Id)
                     {
                         throw new CliException(
@@ -153,7 +160,9 @@ internal static class SnapshotOperationCommands
                             $"snapshot {since} is newer than {until}; specify the earlier one first: 'cairn volume diff {until} {since}'");
                     }
 
-                    await using Volume volume = await OpenVolumeOrSnapshotAsync(volumes, name, second.Snapshot, ct);
+                    await using Volume volume = until is null
+                        ? await volumes.OpenAsync(since.Volume, readOnly: true, ct)
+                        : await volumes.Snapshots.OpenAsync(since.Volume, $"{until.Id}", ct);
                     List<DiffExtentView> all = [];
                     await foreach (VolumeExtent extent in volume.MapChangesAsync(since.Id, 0, volume.Size, ct))
                     {
@@ -166,18 +175,11 @@ internal static class SnapshotOperationCommands
                 ct);
         });
     }
-
-    /// <param name="snapshot">The snapshot to open, or null for the volume's current contents.</param>
-    internal static Task<Volume> OpenVolumeOrSnapshotAsync(
-        VolumePool volumes, string name, string? snapshot, CancellationToken cancellationToken) =>
-        snapshot is null
-            ? volumes.OpenAsync(name, readOnly: true, cancellationToken)
-            : volumes.Snapshots.OpenAsync(name, snapshot, cancellationToken);
 }
 
 /// <summary>The result of a restore, and the snapshot that undoes it.</summary>
-/// <param name="Before">The snapshot of the volume's contents before the restore.</param>
-internal sealed record RestoreResultView(string Volume, string Snapshot, long CreatedUnixMs, string Before);
+/// <param name="Before">The snapshot of the volume's contents before the restore, or null if it only undid an import.</param>
+internal sealed record RestoreResultView(string Volume, string Snapshot, long CreatedUnixMs, string? Before);
 
 /// <summary>A changed range of a volume.</summary>
 /// <param name="Type">"data", or "zero" if the range is no longer allocated.</param>

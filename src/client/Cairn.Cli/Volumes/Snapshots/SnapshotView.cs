@@ -45,16 +45,18 @@ internal sealed record SnapshotView(
     }
 
     public static string FormatLocalTime(long unixMs) =>
-        DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToLocalTime().ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture);
+        DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToLocalTime().ToString("yyyy-MM-ddTHH:mm:sszzz", CultureInfo.InvariantCulture);
 }
 
 /// <summary>The retention rules of a volume's scheduled snapshots.</summary>
-internal sealed record SnapshotScheduleView(string Volume, IReadOnlyList<string> Rules)
+/// <param name="Expired">The number of existing snapshots that new rules do not retain.</param>
+internal sealed record SnapshotScheduleView(string Volume, IReadOnlyList<string> Rules, int Expired)
 {
-    public static SnapshotScheduleView From(VolumePath volume, IEnumerable<SnapshotRule> rules) =>
-        new(volume.ToString(), [.. rules.Select(static r => r.ToString())]);
+    public static SnapshotScheduleView From(VolumeInfo volume, IEnumerable<SnapshotRule> rules, int expired) =>
+        new(volume.ToString(), [.. rules.Select(static r => r.ToString())], expired);
 
     public string Sentence => Rules.Count == 0
         ? $"volume {Volume} has no snapshot schedule"
-        : $"snapshot schedule for {Volume}: {string.Join(' ', Rules)}";
+        : $"snapshot schedule for {Volume}: {string.Join(' ', Rules)}"
+            + (Expired > 0 ? $"; the next run removes {UnitFormatter.Pluralize(Expired, "existing snapshot")}" : "");
 }

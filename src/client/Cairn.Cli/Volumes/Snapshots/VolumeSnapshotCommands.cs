@@ -49,11 +49,20 @@ internal static class VolumeSnapshotCommands
             IReadOnlyList<VolumeSnapshot> created = [];
             Task TakeSnapshotsAsync() => Task.Run(
                 async () => created = await VolumeSnapshots.CreateGroupAsync(
-                    [.. all.Select(v => (pools[v.Volume.Pool], v.Volume.Name))], all[0].Snapshot, ct),
+                    [.. all.Select(v => (pools[v.Volume.Pool], VolumeReference.FromName(v.Volume.Name)))], all[0].Snapshot, ct),
                 ct);
-            await (cli.Get(freeze)
-                ? FileSystemFreezer.RunWhileFrozenAsync([.. all.Select(static v => v.Volume)], TakeSnapshotsAsync, ct)
-                : TakeSnapshotsAsync());
+            if (!cli.Get(freeze))
+            {
+                await TakeSnapshotsAsync();
+            }
+            else if (!await new VolumeAttacher().RunWhileFrozenAsync(all.Select(static v => v.Volume.ToString()), TakeSnapshotsAsync, ct))
+            {
+                throw new CliException(
+                    ErrorCode.TimedOut,
+                    "the snapshot was created, but the freeze timed out and the file systems were thawed early; "
+                    + "the snapshot is only crash-consistent, as if it had been taken without --freeze");
+            }
+
             IReadOnlyList<SnapshotView> views = [.. created.Select(static s => SnapshotView.From(s))];
             cli.Show(views, output =>
             {
@@ -88,17 +97,18 @@ internal static class VolumeSnapshotCommands
     {
         Argument<SnapshotPath[]> paths = SnapshotPath.CreateListArgument(
             "snapshot", "Snapshots, as POOL/NAME@SNAPSHOT.", needsSnapshot: true);
+        Option<bool> force = VolumeArguments.CreateForceOption("Remove a snapshot even if it is open.");
         return new Command("rm", "Remove snapshots. Their space is freed in the background.")
         {
-            paths,
+            paths, force,
         }.WithAction(async (cli, ct) =>
         {
             foreach (IGrouping<VolumePath, SnapshotPath> group in cli.Get(paths).GroupBy(static p => p.Volume))
             {
                 string[] labels = [.. group.Select(static p => p.Snapshot!).Distinct()];
                 await VolumeCommands.WithVolumePoolAsync(
-                    cli, group.Key, (volumes, name) => volumes.Snapshots.RemoveAsync(name, labels, ct), ct);
-                cli.Output.WriteLine($"removed {string.Join(", ", group)}");
+                    cli, group.Key, (volumes, name) => volumes.Snapshots.RemoveAsync(name, labels, cli.Get(force), ct), ct);
+                VolumeCommands.ShowMessage(cli, $"removed {string.Join(", ", group)}");
             }
         });
     }
@@ -110,7 +120,8 @@ internal static class VolumeSnapshotCommands
         {
             Description =
                 "Retention rules in UTC, such as hourly=24 daily=7 weekly=4 monthly=12 yearly=5 or 15m=8. "
-                + "Use 'none' to disable the schedule. If omitted, the current rules are shown.",
+                + "They replace the current rules. Use 'none' to stop the schedule and keep its snapshots. "
+                + "If omitted, the current rules are shown.",
             Arity = ArgumentArity.ZeroOrMore,
         };
         return new Command(
@@ -125,12 +136,13 @@ internal static class VolumeSnapshotCommands
                 async (volumes, name) =>
                 {
                     string[] given = cli.Get(rules);
-                    if (given.Length > 0)
-                    {
-                        await volumes.Snapshots.SetRulesAsync(name, given is [NoRules] ? [] : [.. given.Select(ParseRetentionRule)], ct);
-                    }
-
-                    SnapshotScheduleView view = SnapshotScheduleView.From(cli.Get(path), await volumes.Snapshots.GetRulesAsync(name, ct));
+                    VolumeInfo volume = await volumes.GetAsync(name, ct);
+                    int expired = given.Length == 0
+                        ? 0
+                        : await volumes.Snapshots.SetRulesAsync(
+                            volume, given is [NoRules] ? [] : [.. given.Select(ParseRetentionRule)], ct);
+                    SnapshotScheduleView view =
+                        SnapshotScheduleView.From(volume, await volumes.Snapshots.GetRulesAsync(volume, ct), expired);
                     cli.Show(view, output => output.WriteLine(view.Sentence));
                 },
                 ct));

@@ -1,0 +1,202 @@
+using System.Globalization;
+using Cairn.Client;
+using Cairn.Maps.Volumes;
+
+namespace Cairn.Volumes.Catalog;
+
+/// <summary>One open of a volume or snapshot, as the monitors have last confirmed it. Thread-safe.</summary>
+internal sealed class OpenHandle
+{
+    /// <summary>How long a confirmation allows the process to answer reads from its own knowledge, without asking an OSD.</summary>
+    public static readonly TimeSpan Lease = TimeSpan.FromSeconds(5);
+
+    private readonly Lock _lock = new();
+    private readonly CatalogClient _catalog;
+    private readonly VolumeTarget[] _targets;
+    private readonly VolumeOpen _open;
+    private volatile VolumeException? _error;
+    private long _confirmedAt;
+    private Action? _onChanged;
+    private Func<string?>? _getWaitReason;
+
+    /// <param name="sentAt">The timestamp from before the command was sent.</param>
+    public OpenHandle(CatalogClient catalog, VolumeCommand command, VolumeReply reply, long sentAt)
+    {
+        Description = reply.Volumes.FirstOrDefault()
+            ?? throw new VolumeNotFoundException("the volume was removed while it was being opened");
+        (_catalog, _confirmedAt) = (catalog, sentAt);
+        (Number, Snapshot, Record, VerifiedEpoch) = (command.Handle, reply.Snapshot, Description.Record, reply.VerifiedEpoch);
+        _targets = command.SnapshotCreate is null ? [new VolumeTarget { Pool = Description.Pool, Id = Record.Id }] : [.. command.Volumes];
+        _open = command.Open?.Clone()
+            ?? new VolumeOpen { Writable = command.SnapshotCreate is null, RunsJob = command.SnapshotCreate is null };
+        (_open.OpenedVersion, _open.Resuming) = (reply.OpenedVersion, false);
+    }
+
+    public CatalogClient Catalog => _catalog;
+
+    public ulong Number { get; }
+
+    /// <summary>The snapshot that is open, or 0.</summary>
+    public ulong Snapshot { get; }
+
+    public ulong OpenedVersion => _open.OpenedVersion;
+
+    /// <summary>See <see cref="VolumeOpen.Endpoint"/>.</summary>
+    public string Endpoint => _open.Endpoint;
+
+    /// <summary>The volume as it was opened.</summary>
+    public VolumeDescription Description { get; }
+
+    public VolumeRecord Record { get; private set; }
+
+    /// <summary>The latest epoch in which the handle is known to have been valid, and <see cref="Record"/> to have been current.</summary>
+    public long VerifiedEpoch { get; private set; }
+
+    /// <summary>Why the handle is permanently invalid, or null.</summary>
+    public VolumeException? Error => _error;
+
+    public bool HasLease => _catalog.Time.GetElapsedTime(Volatile.Read(ref _confirmedAt)) < Lease;
+
+    /// <param name="onChanged">Called now, after each confirmation, and on invalidation. Calls are not concurrent.</param>
+    /// <param name="getWaitReason">Returns why the volume's I/O is blocked, or null.</param>
+    public void Observe(Action onChanged, Func<string?> getWaitReason)
+    {
+        lock (_lock)
+        {
+            (_onChanged, _getWaitReason) = (onChanged, getWaitReason);
+            onChanged();
+        }
+    }
+
+    public HandleReport CreateReport() => new()
+    {
+        Number = Number,
+        Volume = _targets[0],
+        Snapshot = Snapshot,
+        OpenedVersion = OpenedVersion,
+        KnownVersion = Record.Version,
+        WaitReason = _getWaitReason?.Invoke() ?? "",
+    };
+
+    /// <summary>Creates a command that refers to this handle.</summary>
+    public VolumeCommand CreateCommand() => new() { Volumes = { _targets }, Handle = Number };
+
+    /// <summary>Checks the handle with the monitors now.</summary>
+    /// <exception cref="VolumeException">It is invalid, or cannot be checked at the moment.</exception>
+    public async Task RefreshAsync()
+    {
+        bool isChecked;
+        try
+        {
+            isChecked = _error is not null || await _catalog.CheckAsync([this], confirm: true).NoContext();
+        }
+        catch (OperationTimeoutException e)
+        {
+            throw new VolumeException(ErrorCode.Unavailable, e.Message, e);
+        }
+
+        ThrowIfInvalid();
+        if (!isChecked)
+        {
+            throw new VolumeException(
+                ErrorCode.Unavailable,
+                "the monitors cannot check the volume: they are loading its catalog, or this client has lost access");
+        }
+    }
+
+    public void ThrowIfInvalid()
+    {
+        if (_error is { } error)
+        {
+            throw new VolumeException(error.Reason, error.Message);
+        }
+    }
+
+    public void Invalidate(string reason)
+    {
+        lock (_lock)
+        {
+            _error ??= new VolumeException(ErrorCode.VolumeInvalidated, reason);
+            _onChanged?.Invoke();
+        }
+    }
+
+    /// <summary>Applies the reply to a heartbeat.</summary>
+    /// <param name="status">The handle's status, or null if it is valid and unchanged.</param>
+    /// <returns>False if the monitors could not check the handle.</returns>
+    public async Task<bool> ApplyAsync(HandleStatus? status, long epoch, long sentAt)
+    {
+        switch (status?.StatusCase)
+        {
+            case null or HandleStatus.StatusOneofCase.Record:
+                Confirm(status?.Record, epoch, sentAt);
+                return true;
+            case HandleStatus.StatusOneofCase.Invalid:
+                Invalidate(status.Invalid);
+                return true;
+            case HandleStatus.StatusOneofCase.Unregistered:
+                return await RegisterAgainAsync().NoContext();
+            default:
+                return false;
+        }
+    }
+
+    /// <summary>Closes the handle. If the monitors cannot be reached, it expires.</summary>
+    /// <inheritdoc cref="CatalogClient.Forget"/>
+    public async Task CloseAsync(bool mayReconnect = false)
+    {
+        _catalog.Forget(Number, mayReconnect);
+        VolumeCommand close = CreateCommand();
+        close.Close = new VolumeClose();
+        try
+        {
+            await (mayReconnect ? Task.CompletedTask : _catalog.SendAsync(close, CancellationToken.None)).NoContext();
+        }
+        catch (Exception e) when (e is CairnException or ObjectDisposedException)
+        {
+            // The handle only delays destructive commands until then.
+        }
+    }
+
+    private void Confirm(VolumeRecord? record, long epoch, long sentAt)
+    {
+        lock (_lock)
+        {
+            // Replies may arrive out of order. Each is consistent in itself, so the newest of each part is too.
+            Record = record is not null && record.Version >= Record.Version ? record : Record;
+            VerifiedEpoch = Math.Max(VerifiedEpoch, epoch);
+            _onChanged?.Invoke();
+            Volatile.Write(ref _confirmedAt, Math.Max(_confirmedAt, sentAt));
+        }
+    }
+
+    private async Task<bool> RegisterAgainAsync()
+    {
+        if (!_catalog.IsOpen(Number))
+        {
+            return true; // It was closed while the heartbeat was in flight.
+        }
+
+        VolumeCommand open = CreateCommand();
+        (open.Open, open.Snapshot) = (_open, Snapshot == 0 ? "" : Snapshot.ToString(CultureInfo.InvariantCulture));
+        try
+        {
+            long sentAt = _catalog.Time.GetTimestamp();
+            VolumeReply reply = await _catalog.SendAsync(open, CancellationToken.None).NoContext();
+            if (!_catalog.IsOpen(Number))
+            {
+                await CloseAsync().NoContext(); // The first close may have overtaken this command.
+            }
+            else if (reply.Volumes is [var volume])
+            {
+                Confirm(volume.Record, reply.VerifiedEpoch, sentAt);
+            }
+
+            return reply.Volumes.Count > 0;
+        }
+        catch (VolumeException)
+        {
+            return false; // If it has become invalid in the meantime, the next heartbeat reports that.
+        }
+    }
+}

@@ -1,0 +1,33 @@
+namespace Cairn.Volumes.Transfer;
+
+/// <summary>Recognizes the formats that are mistaken for a raw image. The content only ever causes a refusal, never a conversion.</summary>
+internal static class ForeignFormats
+{
+    public const int HeadBytes = 512;
+
+    private const int VdiSignatureOffset = 0x40;
+
+    /// <returns>What the input is and how to import it, or null if it is in no known format.</returns>
+    public static string? Describe(ReadOnlySpan<byte> head) => head switch
+    {
+        [(byte)'Q', (byte)'F', (byte)'I', 0xFB, ..] => DescribeImage("qcow2"),
+        _ when head.StartsWith("KDMV"u8) || head.StartsWith("# Disk DescriptorFile"u8) => DescribeImage("vmdk"),
+        _ when head.StartsWith("vhdxfile"u8) => DescribeImage("vhdx"),
+        _ when head.StartsWith("conectix"u8) => DescribeImage("vhd", "vpc"),
+        _ when head[Math.Min(VdiSignatureOffset, head.Length)..] is [0x7F, 0x10, 0xDA, 0xBE, ..] => DescribeImage("vdi"),
+        [0x1F, 0x8B, 0x08, ..] => DescribeArchive("gzip"),
+        [0xFD, (byte)'7', (byte)'z', (byte)'X', (byte)'Z', 0, ..] => DescribeArchive("xz"),
+        [0x28, 0xB5, 0x2F, 0xFD, ..] => DescribeArchive("zstd"),
+        _ when head.StartsWith(RbdDiff.Magic.Span) => "a diff; apply it with 'cairn volume import-diff'",
+        _ when head.StartsWith("rbd diff v2\n"u8) =>
+            "an \"rbd diff v2\" stream; create a version 1 diff with 'rbd export-diff', and apply it with 'cairn volume import-diff'",
+        _ when head.StartsWith("rbd image v2\n"u8) =>
+            "an \"rbd image v2\" stream; create a raw image with 'rbd export --export-format 1'",
+        _ => null,
+    };
+
+    private static string DescribeImage(string name, string? driver = null) =>
+        $"a {name} image; convert it with 'qemu-img convert -f {driver ?? name} -O raw FILE FILE.raw'";
+
+    private static string DescribeArchive(string program) => $"compressed with {program}; decompress it with '{program} -d FILE'";
+}

@@ -1,0 +1,89 @@
+using System.Buffers.Binary;
+using System.Diagnostics.CodeAnalysis;
+using System.Security.Cryptography;
+using System.Text;
+using Cairn.Maps.Volumes;
+
+namespace Cairn.Volumes.Transfer;
+
+/// <summary>The header of a diff.</summary>
+/// <param name="From">The base snapshot, or null for a full export.</param>
+/// <param name="To">The target snapshot, or null if the diff ends at the volume's current contents.</param>
+/// <param name="Size">The volume's size after the diff is applied.</param>
+internal sealed record DiffHeader(string? From, string? To, long Size);
+
+/// <summary>A changed range of a volume. A record without data represents zeros.</summary>
+internal readonly record struct DiffRecord(long Offset, long Length, ReadOnlyMemory<byte>? Data);
+
+/// <summary>The "rbd diff v1" format: the changes to a block device as a sequential stream, suitable for pipes.</summary>
+/// <remarks>Source: Ceph, <c>doc/dev/rbd-diff.rst</c>.</remarks>
+internal static class RbdDiff
+{
+    public const int MaxNameBytes = 4096;
+
+    private const int MaxMappedChars = 100;
+
+    public static ReadOnlyMemory<byte> Magic { get; } = "rbd diff v1\n"u8.ToArray();
+
+    /// <summary>The first byte of each record.</summary>
+    internal static class Tag
+    {
+        public const byte From = (byte)'f';
+        public const byte To = (byte)'t';
+        public const byte Size = (byte)'s';
+        public const byte Data = (byte)'w';
+        public const byte Zero = (byte)'z';
+        public const byte End = (byte)'e';
+    }
+
+    public static byte[] Encode(DiffHeader header)
+    {
+        List<byte> bytes = [.. Magic.Span];
+        AppendSnapshotName(bytes, Tag.From, header.From);
+        AppendSnapshotName(bytes, Tag.To, header.To);
+        bytes.Add(Tag.Size);
+        bytes.AddRange(EncodeUInt64(header.Size));
+        return [.. bytes];
+    }
+
+    /// <summary>Encodes the header of a record. Its data, if any, follows it in the stream.</summary>
+    public static byte[] Encode(DiffRecord record) =>
+        [record.Data is null ? Tag.Zero : Tag.Data, .. EncodeUInt64(record.Offset), .. EncodeUInt64(record.Length)];
+
+    /// <summary>
+    /// Returns the name that a snapshot in a diff has in Cairn. The next diff names it as its base, so this mapping must never change.
+    /// </summary>
+    [return: NotNullIfNotNull(nameof(name))]
+    public static string? MapName(string? name)
+    {
+        if (name is null || VolumeNames.ValidateSnapshot(name) is null)
+        {
+            return name;
+        }
+
+        // The hash keeps names apart that differ only in what is replaced or cut off.
+        string safe = string.Concat(
+            name.Take(MaxMappedChars).Select(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.' ? c : '_'));
+        return safe == name ? $"rbd-{name}" : $"rbd-{safe}-{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)), 0, 4)}";
+    }
+
+    private static void AppendSnapshotName(List<byte> to, byte tag, string? name)
+    {
+        if (name is not null)
+        {
+            byte[] text = Encoding.UTF8.GetBytes(name);
+            byte[] length = new byte[sizeof(uint)];
+            BinaryPrimitives.WriteUInt32LittleEndian(length, (uint)text.Length);
+            to.Add(tag);
+            to.AddRange(length);
+            to.AddRange(text);
+        }
+    }
+
+    private static byte[] EncodeUInt64(long value)
+    {
+        byte[] bytes = new byte[sizeof(ulong)];
+        BinaryPrimitives.WriteUInt64LittleEndian(bytes, (ulong)value);
+        return bytes;
+    }
+}

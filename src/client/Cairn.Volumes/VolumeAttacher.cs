@@ -1,0 +1,154 @@
+using System.Diagnostics;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
+using Cairn.Volumes.Freezing;
+using Grpc.Core;
+using Grpc.Net.Client;
+
+namespace Cairn.Volumes;
+
+/// <summary>Attaches volumes to this host as block devices, through its <c>cairn-nbd</c> service. That requires root privileges.</summary>
+/// <remarks>
+/// Volumes are named POOL/NAME, and snapshots POOL/NAME@SNAPSHOT. The service uses its own connection to the cluster and its own
+/// capabilities. Failures are reported as <see cref="VolumeException"/>.
+/// </remarks>
+/// <param name="controlSocket">The path of the service's control socket, or null for the default.</param>
+public sealed class VolumeAttacher(string? controlSocket = null)
+{
+    private const string DefaultSocket = "/run/cairn/nbd/control";
+    private const string Unit = "cairn-nbd.service";
+    private const string SharedSuffix = ":shared";
+
+    /// <summary>Attaches a volume, and returns when its device exists. It starts the service if necessary.</summary>
+    /// <returns>The attachment. A volume that is already attached is left unchanged.</returns>
+    public async Task<VolumeAttachment> AttachAsync(
+        string volume, VolumeAttachOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        options ??= new VolumeAttachOptions();
+        AttachRequest request = new()
+        {
+            Volume = options.IsShared && !volume.EndsWith(SharedSuffix, StringComparison.Ordinal) ? volume + SharedSuffix : volume,
+            ReadOnly = options.IsReadOnly,
+            TakeOver = options.BreakLock,
+        };
+        return ToAttachment(await CallAsync(
+            daemon => daemon.AttachAsync(request, cancellationToken: cancellationToken).ResponseAsync, mayStart: true, cancellationToken)
+            .NoContext());
+    }
+
+    /// <summary>Detaches a volume, and returns when its device has been removed.</summary>
+    /// <param name="force">Whether to detach it even if it is in use or the cluster is unreachable. Its users get I/O errors.</param>
+    public Task DetachAsync(string volume, bool force = false, CancellationToken cancellationToken = default) => CallAsync(
+        daemon => daemon.DetachAsync(new() { Volume = volume, Force = force }, cancellationToken: cancellationToken).ResponseAsync,
+        mayStart: false,
+        cancellationToken);
+
+    /// <summary>Lists the volumes that are attached to this host.</summary>
+    public async Task<IReadOnlyList<VolumeAttachment>> ListAsync(CancellationToken cancellationToken = default)
+    {
+        ListAttachedReply reply = await CallAsync(
+            daemon => daemon.ListAttachedAsync(new(), cancellationToken: cancellationToken).ResponseAsync,
+            mayStart: false,
+            cancellationToken).NoContext();
+        return [.. reply.Volumes.Select(ToAttachment)];
+    }
+
+    /// <summary>
+    /// Flushes and freezes the file systems that are mounted from attached volumes while an action runs, which typically creates a
+    /// snapshot. They are thawed afterward, after ten seconds, or when either this process or the service dies.
+    /// </summary>
+    /// <returns>Whether they stayed frozen until the action had completed.</returns>
+    public Task<bool> RunWhileFrozenAsync(IEnumerable<string> volumes, Func<Task> action, CancellationToken cancellationToken = default) =>
+        CallAsync(daemon => FreezeAsync(daemon, volumes, action, cancellationToken), mayStart: false, cancellationToken);
+
+    private static async Task<bool> FreezeAsync(
+        HostVolumes.HostVolumesClient daemon, IEnumerable<string> volumes, Func<Task> action, CancellationToken cancellationToken)
+    {
+        using AsyncDuplexStreamingCall<FreezeRequest, FreezeReply> call = daemon.Freeze(cancellationToken: cancellationToken);
+        await call.RequestStream.WriteAsync(new FreezeRequest { Volumes = { volumes } }, cancellationToken).NoContext();
+        await call.ResponseStream.MoveNext(cancellationToken).NoContext();
+        IReadOnlyList<string> mountPoints = call.ResponseStream.Current.MountPoints;
+        try
+        {
+            await action().NoContext();
+            await call.RequestStream.CompleteAsync().NoContext();
+            return await call.ResponseStream.MoveNext(cancellationToken).NoContext() && call.ResponseStream.Current.StayedFrozen;
+        }
+        catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.Internal or StatusCode.Unknown)
+        {
+            return mountPoints.Count(FsFreeze.Thaw) == mountPoints.Count; // The service has exited and may not have thawed them.
+        }
+    }
+
+    private static VolumeAttachment ToAttachment(AttachedVolume attached) => new(
+        attached.Volume, attached.Path, attached.Device, (long)attached.Size, attached.ReadOnly, attached.Shared, attached.Problem,
+        ErrorCodes.FromNumber(attached.ErrorNumber)?.GetName());
+
+    /// <returns>False if systemd is not running or the unit cannot be started.</returns>
+    private static async Task<bool> TryStartServiceAsync(CancellationToken cancellationToken)
+    {
+        if (!System.IO.Directory.Exists("/run/systemd/system"))
+        {
+            return false;
+        }
+
+        using Process systemctl = Process.Start(new ProcessStartInfo("systemctl", ["start", Unit]))!;
+        await systemctl.WaitForExitAsync(cancellationToken).NoContext();
+        return systemctl.ExitCode == 0;
+    }
+
+    private async Task<T> CallAsync<T>(
+        Func<HostVolumes.HostVolumesClient, Task<T>> call, bool mayStart, CancellationToken cancellationToken)
+    {
+        if (controlSocket is null && !Environment.IsPrivilegedProcess)
+        {
+            throw new VolumeException(
+                ErrorCode.FileAccessDenied, "managing attached volumes requires root privileges; run this command as root");
+        }
+
+        using GrpcChannel channel = GrpcChannelFactory.CreateLocal(controlSocket ?? DefaultSocket);
+        try
+        {
+            return await call(new HostVolumes.HostVolumesClient(channel)).NoContext();
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.Unavailable)
+        {
+            return mayStart && controlSocket is null && await TryStartServiceAsync(cancellationToken).NoContext()
+                ? await CallAsync(call, mayStart: false, cancellationToken).NoContext()
+                : throw new VolumeException(
+                    ErrorCode.Unavailable,
+                    $"cairn-nbd is not running on this host; start it with 'systemctl start {Unit}' or 'cairn-nbd --attach'. "
+                    + $"If it fails to start, 'journalctl -u {Unit}' shows the reason and what to do");
+        }
+        catch (RpcException e)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            throw VolumeException.Create(RpcErrors.GetErrorCode(e), e.Status.Detail);
+        }
+    }
+}
+
+/// <summary>Options for attaching a volume.</summary>
+public sealed record VolumeAttachOptions
+{
+    /// <summary>Whether the device is read-only. A snapshot always is.</summary>
+    public bool IsReadOnly { get; init; }
+
+    /// <summary>Whether other hosts may write concurrently. See <see cref="VolumePool.OpenSharedAsync"/>.</summary>
+    public bool IsShared { get; init; }
+
+    /// <summary>Whether to take over the exclusive lock from its owner, which can then no longer write.</summary>
+    public bool BreakLock { get; init; }
+}
+
+/// <summary>A volume that is attached to this host as a block device.</summary>
+/// <param name="Volume">The volume, as it was named when it was attached.</param>
+/// <param name="Path">The stable path, /dev/cairn/POOL/NAME.</param>
+/// <param name="Device">The device node, /dev/nbdN.</param>
+/// <param name="Size">The size in bytes, or 0 if it is not known yet.</param>
+/// <param name="IsReadOnly">Whether the device is read-only.</param>
+/// <param name="IsShared">Whether other hosts may write to the volume concurrently.</param>
+/// <param name="Problem">What the device is waiting for or why it is failing, or an empty string.</param>
+/// <param name="ProblemCode">The error code of the problem, or null.</param>
+public sealed record VolumeAttachment(
+    string Volume, string Path, string Device, long Size, bool IsReadOnly, bool IsShared, string Problem, string? ProblemCode);

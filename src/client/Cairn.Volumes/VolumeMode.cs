@@ -1,0 +1,20 @@
+namespace Cairn.Volumes;
+
+/// <summary>How a volume is opened.</summary>
+[Flags]
+internal enum VolumeMode
+{
+    Read = 0,
+    Write = 1,
+
+    /// <summary>Other processes may write concurrently.</summary>
+    Shared = 2,
+
+    /// <summary>It is opened for a job, so it is neither throttled nor flattened in the background.</summary>
+    Job = 4,
+
+    WithoutParent = 8,
+
+    /// <summary>See <see cref="Maps.Commands.NamespaceAcquire.PreservesContent"/>.</summary>
+    PreservesContent = 16,
+}

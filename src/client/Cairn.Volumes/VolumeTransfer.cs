@@ -1,0 +1,82 @@
+using Cairn.Volumes.Transfer;
+
+namespace Cairn.Volumes;
+
+/// <summary>Exports and imports the volumes of a pool, as raw images or as diffs in Ceph's "rbd diff v1" format. Thread-safe.</summary>
+/// <remarks>
+/// Streams are used sequentially from their current position, and are left open. Progress is reported in increments of bytes. An import
+/// that fails because of its input changes nothing. One that is canceled or killed leaves the volume marked (see
+/// <see cref="VolumeInfo.Operation"/>), so that it cannot be opened until the import has been repeated.
+/// </remarks>
+public sealed class VolumeTransfer
+{
+    private readonly VolumeExporter _exporter;
+    private readonly VolumeImporter _importer;
+
+    internal VolumeTransfer(VolumePool pool) => (_exporter, _importer) = (new VolumeExporter(pool), new VolumeImporter(pool));
+
+    /// <summary>Exports a volume as a raw image. The image is of one instant, even if the volume is being written.</summary>
+    /// <param name="output">The destination. If it is seekable and positioned at its end, holes are skipped instead of written.</param>
+    /// <param name="snapshot">The snapshot to export, or null for the current content.</param>
+    /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
+    public Task ExportAsync(
+        VolumeReference volume, Stream output, string? snapshot = null, IProgress<long>? progress = null,
+        CancellationToken cancellationToken = default) =>
+        _exporter.ExportImageAsync(volume, output, snapshot, progress, cancellationToken);
+
+    /// <summary>
+    /// Exports the changes between two instants as a diff. If it ends at a scheduled snapshot, the schedule keeps that snapshot until a
+    /// later diff has been exported from it.
+    /// </summary>
+    /// <param name="from">The base snapshot, or null for a full diff, which contains all data.</param>
+    /// <param name="to">The snapshot that the diff ends at, or null for the current content.</param>
+    /// <inheritdoc cref="ExportAsync" path="/exception"/>
+    public Task ExportDiffAsync(
+        VolumeReference volume, Stream output, string? from = null, string? to = null, IProgress<long>? progress = null,
+        CancellationToken cancellationToken = default) =>
+        _exporter.ExportDiffAsync(volume, output, from, to, progress, cancellationToken);
+
+    /// <summary>Creates a volume from a raw image. An interrupted import of the same name is replaced.</summary>
+    /// <exception cref="VolumeExistsException">A volume with this name already exists.</exception>
+    /// <exception cref="VolumeException">The input is empty, too short, too long, or in another known format.</exception>
+    public Task<VolumeInfo> ImportAsync(
+        string name, Stream input, VolumeImportOptions? options = null, IProgress<long>? progress = null,
+        CancellationToken cancellationToken = default) =>
+        _importer.ImportImageAsync(name, input, options ?? new VolumeImportOptions(), progress, cancellationToken);
+
+    /// <summary>
+    /// Applies a diff to a volume whose content equals the diff's base snapshot, and creates the snapshot that the diff ends at. A full
+    /// diff creates the volume, or fills an empty one. An interrupted import of a diff is undone first.
+    /// </summary>
+    /// <param name="force">Whether to apply it even if the volume is open.</param>
+    /// <exception cref="VolumeExistsException">The volume already has the snapshot that the diff ends at.</exception>
+    /// <exception cref="VolumeException">The volume is open or does not match the base, or the input is truncated or corrupt.</exception>
+    public Task<DiffImportResult> ImportDiffAsync(
+        string name, Stream input, bool force = false, IProgress<long>? progress = null, CancellationToken cancellationToken = default) =>
+        _importer.ImportDiffAsync(name, input, force, progress, cancellationToken);
+}
+
+/// <summary>Options for the import of a raw image.</summary>
+public sealed record VolumeImportOptions
+{
+    /// <summary>
+    /// The size of the volume in bytes, by default the length of the input. It is required for an input that is not seekable, which must
+    /// then have exactly this length.
+    /// </summary>
+    public long? Size { get; init; }
+
+    /// <summary>See <see cref="VolumeInfo.ObjectSize"/>. 0 selects 4 MiB.</summary>
+    public int ObjectSize { get; init; }
+
+    /// <summary>Whether to accept an input that starts like another format, such as qcow2. A guest can write that to its disk.</summary>
+    public bool SkipFormatCheck { get; init; }
+
+    /// <summary>Whether to replace an unfinished import of the same name even if it is still running.</summary>
+    public bool Force { get; init; }
+}
+
+/// <summary>The result of the import of a diff.</summary>
+/// <param name="Volume">The volume afterward.</param>
+/// <param name="Snapshot">The name of the snapshot that was created, or null if the diff does not end at one.</param>
+/// <param name="MappedNames">The snapshot names in the diff that Cairn does not allow, each with the name that it uses instead.</param>
+public sealed record DiffImportResult(VolumeInfo Volume, string? Snapshot, IReadOnlyDictionary<string, string> MappedNames);

@@ -1,0 +1,26 @@
+using System.Globalization;
+
+namespace Cairn.Maps.Volumes;
+
+public sealed partial class VolumeRecord
+{
+    /// <summary>The longest chain of clones of clones. A read may have to visit every ancestor.</summary>
+    public const int MaxAncestors = 64;
+
+    /// <summary>Whether an unfinished job has left a mixture of old and new data.</summary>
+    public bool IsInconsistent => Job?.Kind is VolumeJobKind.Import or VolumeJobKind.ImportDiff or VolumeJobKind.Restore;
+
+    /// <summary>Returns why a handle on the current content is invalid, or null if it is valid.</summary>
+    public string? GetInvalidationReason(ulong openedVersion, string entity, string host) =>
+        Trash is not null ? $"volume '{Name}' has been removed"
+        : openedVersion < ValidFrom ? $"volume '{Name}' was restored, shrunk, overwritten by an import or removed after it was opened"
+        : Fences.FirstOrDefault(f => f.Version > openedVersion && (f.Host == host || f.Host == entity)) is { } fence
+            ? $"{fence.Host} was fenced from volume '{Name}' after it opened the volume"
+        : null;
+}
+
+public sealed partial class SnapshotRecord
+{
+    /// <summary>The name, or the ID if there is none.</summary>
+    public string Label => Name.Length > 0 ? Name : Snapshot.ToString(CultureInfo.InvariantCulture);
+}

@@ -1,0 +1,226 @@
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Namespaces;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>
+/// A transaction on the catalog and the map. Nothing reaches the draft until <see cref="Run"/> has succeeded, so a refused command changes
+/// nothing, however far its handler got.
+/// </summary>
+internal sealed class CatalogEditor : CatalogView
+{
+    private const int MaxTombstones = 32;
+
+    private CatalogEditor(Draft draft, string entity)
+        : base(draft.Map, draft.Volumes, entity) => Draft = draft;
+
+    /// <summary>The draft, for its clock, epoch and OSDs. Its map and catalog are those from before the transaction.</summary>
+    public Draft Draft { get; }
+
+    /// <summary>The reply of a volume command.</summary>
+    public VolumeReply Reply { get; } = new();
+
+    /// <param name="change">Makes the changes, and returns the result message.</param>
+    public static ChangeResult Run(Draft draft, string entity, Func<CatalogEditor, string> change)
+    {
+        CatalogEditor editor = new(draft, entity);
+        try
+        {
+            string message = change(editor);
+            (draft.Map, draft.Volumes) = (editor.Map, editor.Catalog);
+            return ChangeResult.Ok(message) with { Volume = editor.Reply.CalculateSize() > 0 ? editor.Reply : null };
+        }
+        catch (VolumeRefusedException refused)
+        {
+            return refused.Result;
+        }
+    }
+
+    public void EditMap(Func<OsdMap, OsdMap> change) => Map = change(Map);
+
+    public void EditCatalog(Func<VolumeCatalog, VolumeCatalog> change) => Catalog = change(Catalog);
+
+    public CatalogVolume Put(CatalogVolume volume)
+    {
+        Catalog = Catalog.With(volume);
+        return volume;
+    }
+
+    /// <param name="change">Modifies a copy of the record, which already has its new version.</param>
+    public CatalogVolume Update(CatalogVolume volume, Action<VolumeRecord> change)
+    {
+        VolumeRecord record = volume.Record.Clone();
+        record.Version = Catalog.Pools[volume.Pool].Version + 1;
+        change(record);
+        return Put(volume with { Record = record });
+    }
+
+    public void SetLock(NamespaceState state) => Map = Map.WithNamespace(state, Draft.NextEpoch);
+
+    /// <summary>Makes OSDs reject the reads of every handle until it has been checked again.</summary>
+    public void FenceReaders(CatalogVolume volume) =>
+        Map = Map with { VolumeFences = Map.VolumeFences!.Add(Draft.NextEpoch, volume.Key.Namespace) };
+
+    /// <returns>The number of writers that were fenced.</returns>
+    public int FenceWriters(CatalogVolume volume, Func<NamespaceWriter, bool> predicate)
+    {
+        NamespaceWriter[] fenced = [.. GetLock(volume).Writers.Where(predicate)];
+        foreach (NamespaceWriter writer in fenced)
+        {
+            NamespaceState state = GetLock(volume);
+            SetLock(state with
+            {
+                Writers = state.Writers.Remove(writer), PreviousServers = PreviousServer.UpdateAfterRelease(state, writer, isForced: true),
+            });
+        }
+
+        return fenced.Length;
+    }
+
+    /// <summary>
+    /// Counts an owner whose lock has just been broken as evicted, so that the caller waits for its lease. Its tombstone has no endpoint,
+    /// and has the cluster time of the break.
+    /// </summary>
+    public void CountBrokenLock(CatalogVolume volume)
+    {
+        const long LeaseMs = 5_000;
+        bool mayHaveLease = volume.Handles.Any(h => h is { Lapsed: true, Endpoint.Length: 0 } && Draft.ClockMs - h.SinceUnixMs < LeaseMs);
+        Reply.Evicted = Math.Max(Reply.Evicted, mayHaveLease ? 1u : 0);
+    }
+
+    /// <summary>Makes every handle on the current content invalid, including those that the monitors no longer know of.</summary>
+    public CatalogVolume Invalidate(CatalogVolume volume)
+    {
+        CountBrokenLock(volume);
+        FenceWriters(volume, static _ => true);
+        FenceReaders(volume);
+        return DropHandles(Update(volume, static r => r.ValidFrom = r.Version), static h => h.Snapshot == 0, mayReconnect: true);
+    }
+
+    /// <summary>Drops handles, and removes the temporary snapshots that they own.</summary>
+    /// <param name="mayReconnect">Whether the clients of a server may return, in which case its handle is kept as a tombstone.</param>
+    public CatalogVolume DropHandles(CatalogVolume volume, Func<VolumeHandle, bool> predicate, bool mayReconnect = false)
+    {
+        VolumeHandle[] dropped = [.. volume.Handles.Where(predicate)];
+        VolumeHandle[] kept = [.. volume.Handles.Where(h => !predicate(h))];
+        IEnumerable<VolumeHandle> tombstones = dropped.Where(h => mayReconnect && h is { Snapshot: 0, Endpoint.Length: > 0 })
+            .Select(static h => new VolumeHandle(h) { Lapsed = true })
+            .Concat(kept.Where(static h => h.Lapsed)).DistinctBy(static h => h.Endpoint).Take(MaxTombstones);
+        volume = Put(volume with { Handles = [.. kept.Where(static h => !h.Lapsed), .. tombstones] });
+        return RemoveSnapshots(volume, [.. dropped.Where(static h => h.OwnsSnapshot).Select(static h => h.Snapshot)]);
+    }
+
+    /// <summary>Requires that none of these handles is open, unless the caller forces the change.</summary>
+    /// <param name="action">The refused action, such as "remove volume 'vms/db'".</param>
+    public void RequireClosed(CatalogVolume volume, Func<VolumeHandle, bool> predicate, bool force, string action)
+    {
+        VolumeHandle[] users = [.. GetUsers(volume).Where(predicate)];
+        if (users.Length > 0 && !force)
+        {
+            // The client retries for a moment if only jobs are in the way, because a dead one expires within seconds.
+            throw new VolumeRefusedException(
+                users.All(static h => h.RunsJob) ? ErrorCode.VolumeBusy : ErrorCode.VolumeInUse,
+                $"cannot {action}: it is open on {FormatUsers(users)}; close it, or use --force to disconnect it");
+        }
+
+        if (users.Length > 0)
+        {
+            Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "disconnect the users of a volume");
+            Reply.Evicted += (uint)users.Length;
+        }
+    }
+
+    /// <summary>Requires that no clone depends on these snapshots.</summary>
+    /// <inheritdoc cref="RequireClosed"/>
+    public void RequireNoClones(IEnumerable<(VolumeKey Volume, ulong Snapshot)> snapshots, string action, long? exceptInPool = null)
+    {
+        foreach (Pool pending in Catalog.GetPendingPools(Map).Where(p => p.Id != exceptInPool && snapshots.Any()))
+        {
+            GetPool(pending.Id);
+        }
+
+        // A damaged clone cannot be read anyway, and nothing could remove the members of a forged cycle otherwise.
+        CatalogVolume[] clones =
+        [
+            .. snapshots.SelectMany(s => Catalog.GetChildren(s.Volume, s.Snapshot)).Where(c => c.Pool != exceptInPool)
+                .Select(c => Catalog.Find(c)!)
+                .Where(c => GetAncestors(c) is { Damage.Length: 0, All: var ancestors } && !ancestors.Exists(a => a.Key == c.Key)),
+        ];
+        if (clones.Length > 0)
+        {
+            IEnumerable<string> names = clones.Select(c => GetPath(c)
+                + (c.Record.Trash is not null ? " (in the trash)" : c.Record.Parent.Size == 0 ? " (through its older snapshots)" : ""));
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeHasClones,
+                $"cannot {action}: cloned volumes depend on it: {FormatList(names, clones.Length)}. Flatten them with "
+                    + "'cairn volume flatten', and remove any snapshots of them that were taken before they were flattened"
+                    + (clones.Any(static c => c.Record.Trash is not null)
+                        ? ". Purge those in the trash with 'cairn volume trash purge', or restore them first"
+                        : ""));
+        }
+    }
+
+    /// <summary>Requires that a snapshot of the volume can be created with this name, which may be empty.</summary>
+    public void RequireSnapshotName(CatalogVolume volume, string name)
+    {
+        if (name.Length > 0)
+        {
+            VolumeRefusedException.ThrowIf(VolumeNames.ValidateSnapshot(name), ErrorCode.InvalidName);
+            VolumeRefusedException.ThrowIf(
+                volume.Snapshots.Values.Any(s => s.Name == name) ? $"snapshot '{GetPath(volume)}@{name}' already exists" : null,
+                ErrorCode.SnapshotExists);
+        }
+    }
+
+    public void RequireSnapshotCapacity(IEnumerable<long> pools, int count = 1) =>
+        VolumeRefusedException.ThrowIf(SnapshotHandler.CheckCapacity(Draft.FeatureLevel, Map, pools, count));
+
+    /// <summary>Creates one snapshot of these volumes, without checking any limit.</summary>
+    /// <returns>Its ID.</returns>
+    public ulong AddSnapshot(IEnumerable<CatalogVolume> volumes)
+    {
+        Map = SnapshotHandler.Add(Draft, Map, volumes.Select(static v => v.Key.Namespace));
+        return Map.NewestSnapshot;
+    }
+
+    /// <summary>Whether a clone, a handle or a job needs the snapshot.</summary>
+    public bool IsSnapshotNeeded(CatalogVolume volume, ulong snapshot) =>
+        !Catalog.GetChildren(volume.Key, snapshot).IsEmpty || volume.LiveHandles.Any(h => h.Snapshot == snapshot)
+        || (volume.Record.Job is { } job && (job.Snapshot == snapshot || job.UndoSnapshot == snapshot));
+
+    public CatalogVolume RemoveSnapshots(CatalogVolume volume, IReadOnlyCollection<ulong> snapshots)
+    {
+        if (snapshots.Count == 0)
+        {
+            return volume;
+        }
+
+        Map = SnapshotHandler.Remove(Draft, Map, volume.Key.Namespace, snapshots);
+        return Prune(Put(volume with { Snapshots = volume.Snapshots.RemoveRange(snapshots) }));
+    }
+
+    /// <summary>Drops the sizes of removed snapshots, and the parent link if only they needed it.</summary>
+    public CatalogVolume Prune(CatalogVolume volume)
+    {
+        (VolumeRecord pruned, SnapshotSet live) = (volume.Record.Clone(), GetSnapshots(volume));
+        SizeHistory.Prune(pruned, live);
+        return pruned.Equals(volume.Record) ? volume : Update(volume, r => SizeHistory.Prune(r, live));
+    }
+
+    /// <summary>Marks the pool's volume directory as the monitors', once every OSD that is up would enforce that.</summary>
+    public void ClaimDirectory(long pool)
+    {
+        if (!Map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog))
+        {
+            VolumeRefusedException.ThrowIf(NamespaceValidator.CheckFeatureSupport(
+                Draft, FeatureGates.VolumeCatalog, "the volume catalog", "not fence stale volume handles"));
+            Pool claimed = Map.Pools[pool] with { Flags = Map.Pools[pool].Flags | PoolFlags.VolumeCatalog, LastChange = Draft.NextEpoch };
+            Map = Map with { Pools = Map.Pools.SetItem(pool, claimed) };
+        }
+    }
+}

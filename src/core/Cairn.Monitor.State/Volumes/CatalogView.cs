@@ -1,0 +1,223 @@
+using System.Globalization;
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
+using Cairn.Maps.Volumes;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>The catalog and the map as one caller sees them: lookups, permission checks and descriptions.</summary>
+/// <param name="entity">The caller. An entity that is not a client, such as a monitor, has full access.</param>
+internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = "")
+{
+    private const int MaxListed = 10;
+
+    private readonly MonCaps _caps = MonCaps.Parse(IsClient(entity) ? ClientCaps.Get(map, entity).Mon : "allow *");
+
+    public OsdMap Map { get; protected set; } = map;
+
+    public VolumeCatalog Catalog { get; protected set; } = catalog;
+
+    public string Entity => entity;
+
+    public static string FormatList(IEnumerable<string> items, int count) =>
+        string.Join(", ", items.Take(MaxListed)) + (count > MaxListed ? $" and {count - MaxListed} more" : "");
+
+    public static string FormatTime(long unixMs, string format = "yyyy-MM-dd HH:mm 'UTC'") =>
+        DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToString(format, CultureInfo.InvariantCulture);
+
+    public static string FormatUsers(IReadOnlyCollection<VolumeHandle> users) => FormatList(
+        users.Select(static h => $"{h.Client.Host} ({h.Entity}, {h.Client.Process}, since {FormatTime(h.SinceUnixMs)})"), users.Count);
+
+    public string GetPoolName(long pool) => Map.Pools.GetValueOrDefault(pool)?.Name ?? $"pool {pool}";
+
+    public string GetPath(CatalogVolume volume) => $"{GetPoolName(volume.Pool)}/{volume.Record.Name}";
+
+    public string GetPath(CatalogVolume volume, ulong snapshot) => $"{GetPath(volume)}@{volume.GetSnapshot(snapshot).Label}";
+
+    public SnapshotSet GetSnapshots(CatalogVolume volume) => Map.Snapshots.GetValueOrDefault(volume.Key.Namespace, SnapshotSet.Empty);
+
+    public NamespaceState GetLock(CatalogVolume volume) =>
+        Map.Namespaces.GetValueOrDefault(volume.Key.Namespace) ?? new NamespaceState(volume.Key.Namespace);
+
+    public PoolCatalog GetPool(long pool) => !Map.Pools.ContainsKey(pool)
+        ? throw new VolumeRefusedException(ErrorCode.PoolNotFound, $"pool {pool} does not exist")
+        : Catalog.Pools.GetValueOrDefault(pool) is { IsLoaded: true } loaded ? loaded
+        : throw new VolumeRefusedException(
+            ErrorCode.VolumeCatalogLoading,
+            $"the monitors are still loading the volumes of pool '{GetPoolName(pool)}'; run 'cairn health detail' for the reason");
+
+    /// <param name="id">The volume ID, or null for the pool as a whole.</param>
+    public bool Allows(VolumeAccess needed, long pool, string? id) => _caps.GetVolumeAccess(GetPoolName(pool), id) >= needed;
+
+    public bool HasAnyAccess(long pool) => Allows(VolumeAccess.Read, pool, null) || _caps.HasVolumeGrant(GetPoolName(pool));
+
+    /// <param name="action">What needs the access, such as "remove snapshots".</param>
+    /// <inheritdoc cref="Allows"/>
+    public void Require(VolumeAccess needed, long pool, string? id, string action)
+    {
+        if (!Allows(needed, pool, id))
+        {
+            string profile = needed == VolumeAccess.Read ? "volumes-read-only" : needed == VolumeAccess.Use ? "volumes" : "volumes-admin";
+            throw new VolumeRefusedException(
+                ErrorCode.PermissionDenied,
+                $"{entity} is not allowed to {action}; that requires the capability 'profile {profile} pool={GetPoolName(pool)}'");
+        }
+    }
+
+    /// <summary>Finds a volume that is not in the trash. A caller without access does not learn whether it exists.</summary>
+    public CatalogVolume Find(VolumeTarget target, VolumeAccess needed, string action)
+    {
+        PoolCatalog pool = GetPool(target.Pool);
+        CatalogVolume? volume = pool.Volumes.GetValueOrDefault(
+            target.Id.Length > 0 ? target.Id : pool.Names.GetValueOrDefault(target.Name, ""));
+        Require(needed, target.Pool, volume?.Record.Id, action);
+        string name = target.Name.Length > 0 ? target.Name : target.Id;
+        string problem = target.Id.Length > 0 ? "no longer exists" : "does not exist";
+        return volume is { Record.Trash: null }
+            ? volume
+            : throw new VolumeRefusedException(ErrorCode.VolumeNotFound, $"volume '{name}' {problem} in pool '{GetPoolName(target.Pool)}'");
+    }
+
+    /// <param name="label">The snapshot's name, or its ID in decimal.</param>
+    public ulong FindSnapshot(CatalogVolume volume, string label)
+    {
+        ulong id = ulong.TryParse(label, NumberStyles.None, CultureInfo.InvariantCulture, out ulong number)
+            ? number
+            : volume.Snapshots.Values.FirstOrDefault(s => label.Length > 0 && s.Name == label)?.Snapshot ?? 0;
+        return GetSnapshots(volume).Contains(id) && !volume.GetSnapshot(id).Temporary
+            ? id
+            : throw new VolumeRefusedException(ErrorCode.SnapshotNotFound, $"volume '{GetPath(volume)}' has no snapshot '{label}'");
+    }
+
+    /// <summary>Returns the handles that count. A writer of an older release has none, and counts until its lock is broken.</summary>
+    public IEnumerable<VolumeHandle> GetUsers(CatalogVolume volume) => volume.LiveHandles.Concat(
+        GetLock(volume).Writers.Where(static w => !w.HasHandle).Select(static w => new VolumeHandle
+        {
+            Entity = w.Entity,
+            Client = new VolumeClientInfo { Id = w.Incarnation, Host = w.Host, Process = "an older release" },
+            Writable = true,
+            Endpoint = w.Endpoint,
+            SinceUnixMs = w.SinceUnixMs,
+        }));
+
+    /// <summary>Follows the parent links of a volume.</summary>
+    /// <param name="snapshot">The snapshot that is read, or 0 for the current content.</param>
+    /// <returns>All ancestors, how many of them that content depends on, and why it cannot be read, if so.</returns>
+    public (List<CatalogVolume> All, int Needed, string Damage) GetAncestors(CatalogVolume volume, ulong snapshot = 0)
+    {
+        List<CatalogVolume> all = [];
+        int needed = 0;
+        for (VolumeRecord record = volume.Record; record.Parent is { } link; record = all[^1].Record)
+        {
+            bool isNeeded = needed == all.Count && SizeHistory.GetAtSnapshot(record, snapshot).ParentSize > 0;
+            CatalogVolume? parent = Catalog.Find(new VolumeKey(link.Pool, link.Id));
+            if (parent is not { Record.Damage.Length: 0 } || parent.Record.ObjectSize != record.ObjectSize
+                || !GetSnapshots(parent).Contains(link.Snapshot) || all.Count == VolumeRecord.MaxAncestors)
+            {
+                string missing = $"its parent snapshot in {GetPoolName(link.Pool)} is missing or corrupt";
+                return (all, needed, isNeeded ? missing : volume.Record.Damage);
+            }
+
+            all.Add(parent);
+            (needed, snapshot) = (needed + (isNeeded ? 1 : 0), link.Snapshot);
+        }
+
+        return (all, needed, volume.Record.Damage);
+    }
+
+    /// <summary>Requires that the content can be read, and that the caller has access to it and to every ancestor that it needs.</summary>
+    public void RequireReadable(CatalogVolume volume, ulong snapshot, bool isWrite = false)
+    {
+        (List<CatalogVolume> ancestors, int needed, string damage) = GetAncestors(volume, snapshot);
+        if (damage.Length > 0 && (ancestors.LastOrDefault() ?? volume).Record.Parent is { } link && Map.Pools.ContainsKey(link.Pool))
+        {
+            GetPool(link.Pool); // The parent may only be unknown so far.
+        }
+
+        VolumeRefusedException.ThrowIf(
+            damage.Length > 0 ? $"volume '{GetPath(volume)}' is damaged: {damage}" : null, ErrorCode.VolumeDamaged);
+        RequireObjectAccess(volume, isWrite ? Access.Read | Access.Write : Access.Read);
+        foreach (CatalogVolume ancestor in ancestors.Take(needed))
+        {
+            Require(VolumeAccess.Read, ancestor.Pool, ancestor.Record.Id, $"read an ancestor of the clone '{GetPath(volume)}'");
+            RequireObjectAccess(ancestor, Access.Read);
+        }
+    }
+
+    /// <summary>Requires the OSD capabilities, without which the volume's I/O would wait indefinitely.</summary>
+    public void RequireObjectAccess(CatalogVolume volume, Access needed)
+    {
+        string pool = GetPoolName(volume.Pool);
+        if (IsClient(entity) && !OsdCaps.Parse(ClientCaps.Get(Map, entity).Osd).Allows(needed, pool, volume.Key.Namespace.Name, ""))
+        {
+            string verb = needed == Access.Read ? "read" : "write";
+            throw new VolumeRefusedException(
+                ErrorCode.PermissionDenied, $"the OSD capabilities of {entity} do not allow it to {verb} the volume in pool '{pool}'");
+        }
+    }
+
+    /// <summary>Returns what is unfinished about a volume, and the command that completes it.</summary>
+    public string DescribeJob(CatalogVolume volume)
+    {
+        (VolumeJob job, string path) = (volume.Record.Job ?? new VolumeJob { Kind = VolumeJobKind.Shrink }, GetPath(volume));
+        (string what, string advice) = job.Kind switch
+        {
+            VolumeJobKind.Import => ("import", $"repeat the import, or run 'cairn volume rm {path}'"),
+            VolumeJobKind.ImportDiff =>
+                ("diff import", $"repeat the import, or run 'cairn volume restore {GetPath(volume, job.UndoSnapshot)}'"),
+            VolumeJobKind.Restore => ("restore", $"run 'cairn volume restore {GetPath(volume, job.Snapshot)}'"),
+            VolumeJobKind.Shrink => ("shrink", $"run 'cairn volume resize {path} {volume.Record.Size}'"),
+            _ => ("flattening", $"run 'cairn volume flatten {path}'"),
+        };
+        return volume.LiveHandles.Where(static h => h.RunsJob).ToArray() is [_, ..] runners
+            ? $"the {what} of volume '{path}' is in progress on {FormatUsers(runners)}"
+            : $"the {what} of volume '{path}' was interrupted; {advice}";
+    }
+
+    public void RequireConsistent(CatalogVolume volume) => VolumeRefusedException.ThrowIf(
+        volume.Record.IsInconsistent ? DescribeJob(volume) : null,
+        volume.Record.Job?.Kind == VolumeJobKind.Restore ? ErrorCode.VolumeRestoring : ErrorCode.VolumeIncomplete);
+
+    /// <summary>Returns why a handle is permanently invalid, or null if it is valid.</summary>
+    public string? GetInvalidationReason(CatalogVolume? volume, ulong snapshot, ulong openedVersion, string host) =>
+        volume is null ? "the volume has been removed"
+        : snapshot == 0 || volume.Record.Trash is not null ? volume.Record.GetInvalidationReason(openedVersion, entity, host)
+        : GetSnapshots(volume).Contains(snapshot) ? null
+        : $"the snapshot of volume '{GetPath(volume)}' has been removed";
+
+    /// <param name="includeSnapshot">Selects the snapshots to list, or null for none.</param>
+    public VolumeDescription Describe(CatalogVolume volume, Func<SnapshotRecord, bool>? includeSnapshot = null)
+    {
+        (List<CatalogVolume> ancestors, _, string damage) = GetAncestors(volume);
+        HashSet<ulong> scheduled = includeSnapshot is null
+            ? []
+            : [.. Map.SnapshotSchedules.GetValueOrDefault(volume.Key.Namespace)?.SnapshotIds ?? []];
+        return new VolumeDescription
+        {
+            Pool = volume.Pool,
+            Record = volume.Record,
+            Ancestors = { ancestors.Select(static a => a.Record) },
+            Origin = ancestors.Count > 0 ? GetPath(ancestors[0], volume.Record.Parent.Snapshot) : "",
+            Damage = damage,
+            Handles = { GetUsers(volume) },
+            Snapshots =
+            {
+                from snapshot in includeSnapshot is null ? [] : GetSnapshots(volume).All
+                let record = volume.GetSnapshot(snapshot.Id)
+                where includeSnapshot!(record)
+                select new SnapshotDescription
+                {
+                    Id = snapshot.Id,
+                    Name = record.Name,
+                    CreatedUnixMs = snapshot.CreatedUnixMs,
+                    Scheduled = record.Scheduled || scheduled.Contains(snapshot.Id),
+                    Clones = (uint)Catalog.GetChildren(volume.Key, snapshot.Id).Count,
+                },
+            },
+        };
+    }
+
+    private static bool IsClient(string entity) => entity.StartsWith("client.", StringComparison.Ordinal);
+}

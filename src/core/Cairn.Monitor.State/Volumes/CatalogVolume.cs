@@ -1,0 +1,36 @@
+using System.Collections.Immutable;
+using Cairn.Maps.Volumes;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>A volume in the catalog. Its protobuf messages are never modified; a change replaces them with copies.</summary>
+public sealed record CatalogVolume(long Pool, VolumeRecord Record)
+{
+    public VolumeKey Key => new(Pool, Record.Id);
+
+    /// <summary>The snapshots that have metadata, by ID. The map determines which snapshots exist.</summary>
+    public ImmutableSortedDictionary<ulong, SnapshotRecord> Snapshots { get; init; } =
+        ImmutableSortedDictionary<ulong, SnapshotRecord>.Empty;
+
+    public ImmutableArray<VolumeHandle> Handles { get; init; } = [];
+
+    /// <summary>The handles that count as open.</summary>
+    public IEnumerable<VolumeHandle> LiveHandles => Handles.Where(static h => !h.Lapsed);
+
+    public static CatalogVolume FromWire(VolumeState wire) => new(wire.Pool, wire.Record)
+    {
+        Snapshots = wire.Snapshots.ToImmutableSortedDictionary(static s => s.Snapshot, static s => s),
+        Handles = [.. wire.Handles],
+    };
+
+    public VolumeState ToWire() => new() { Pool = Pool, Record = Record, Snapshots = { Snapshots.Values }, Handles = { Handles } };
+
+    public SnapshotRecord GetSnapshot(ulong id) => Snapshots.GetValueOrDefault(id) ?? new SnapshotRecord { Snapshot = id };
+
+    public CatalogVolume WithSnapshot(ulong id, Action<SnapshotRecord> change)
+    {
+        SnapshotRecord record = GetSnapshot(id).Clone();
+        change(record);
+        return this with { Snapshots = Snapshots.SetItem(id, record) };
+    }
+}

@@ -1,0 +1,107 @@
+using System.Collections.Immutable;
+using Cairn.Maps.Volumes;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>The volumes of one pool, including its trash. Its indexes make the cost of a command independent of their number.</summary>
+public sealed record PoolCatalog
+{
+    private const int MaxJournalEntries = 4096;
+
+    public static PoolCatalog Empty { get; } = new();
+
+    /// <summary>Whether the volume directory has been loaded. Until then, the pool's volumes cannot be opened or changed.</summary>
+    public bool IsLoaded { get; init; }
+
+    /// <summary>Whether the volume directory that is being loaded was written by clients.</summary>
+    public bool IsMigrating { get; init; }
+
+    /// <summary>Increases with every change that the volume directory stores.</summary>
+    public ulong Version { get; init; }
+
+    public ImmutableSortedDictionary<string, CatalogVolume> Volumes { get; private init; } =
+        ImmutableSortedDictionary.Create<string, CatalogVolume>(StringComparer.Ordinal);
+
+    /// <summary>The IDs of the volumes that are not in the trash, by name.</summary>
+    public ImmutableSortedDictionary<string, string> Names { get; private init; } =
+        ImmutableSortedDictionary.Create<string, string>(StringComparer.Ordinal);
+
+    public ImmutableSortedSet<(long PurgeAtMs, string Id)> Trash { get; private init; } = [];
+
+    /// <summary>The IDs of the volumes that have an unfinished job or a corrupt record, and are not in the trash.</summary>
+    public ImmutableSortedSet<string> Unsettled { get; private init; } = ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
+
+    /// <summary>The IDs of the volumes that the latest versions changed, oldest first. It is not included in Raft snapshots.</summary>
+    private ImmutableList<string> Journal { get; init; } = [];
+
+    /// <summary>Returns the entries to write to a volume directory that matches an earlier state. A null value is a removal.</summary>
+    /// <returns>Null if the journal does not reach back that far.</returns>
+    public IReadOnlyDictionary<string, byte[]?>? GetDirectoryChanges(PoolCatalog saved)
+    {
+        ulong count = Version - saved.Version;
+        if (count > (ulong)Journal.Count)
+        {
+            return null;
+        }
+
+        string[] ids = [.. Journal.GetRange(Journal.Count - (int)count, (int)count).Distinct()];
+        return Compare(saved.Encode(ids), Encode(ids));
+    }
+
+    /// <summary>Returns the entries to write to a volume directory with the given content. A null value is a removal.</summary>
+    public IReadOnlyDictionary<string, byte[]?> GetDirectoryChanges(IEnumerable<KeyValuePair<string, byte[]>> stored) =>
+        Compare(stored.Where(static e => e.Key != VolumeDirectory.VersionKey), Encode(Volumes.Keys));
+
+    /// <param name="volume">The volume, or null to remove it.</param>
+    internal PoolCatalog With(string id, CatalogVolume? volume)
+    {
+        CatalogVolume? old = Volumes.GetValueOrDefault(id);
+        PoolCatalog next = this with { Volumes = volume is null ? Volumes.Remove(id) : Volumes.SetItem(id, volume) };
+        if (ReferenceEquals(old?.Record, volume?.Record) && ReferenceEquals(old?.Snapshots, volume?.Snapshots))
+        {
+            return next;
+        }
+
+        (VolumeRecord? before, VolumeRecord? after) = (old?.Record, volume?.Record);
+        var names = before is { Trash: null } ? Names.Remove(before.Name) : Names;
+        var trash = before?.Trash is { } removed ? Trash.Remove((removed.PurgeAtMs, id)) : Trash;
+        return next with
+        {
+            Version = Version + 1,
+            Journal = (Journal.Count < MaxJournalEntries ? Journal : Journal.RemoveAt(0)).Add(id),
+            Names = after is { Trash: null } ? names.Add(after.Name, id) : names,
+            Trash = after?.Trash is { } added ? trash.Add((added.PurgeAtMs, id)) : trash,
+            Unsettled = after is { Trash: null } and ({ Job: not null } or { Damage.Length: > 0 })
+                ? Unsettled.Add(id)
+                : Unsettled.Remove(id),
+        };
+    }
+
+    /// <summary>Sets the version after volumes have been loaded, which the journal does not describe.</summary>
+    internal PoolCatalog WithVersion(ulong version) => this with { Version = version, Journal = [] };
+
+    private static SortedDictionary<string, byte[]?> Compare(
+        IEnumerable<KeyValuePair<string, byte[]>> before, IEnumerable<KeyValuePair<string, byte[]>> after)
+    {
+        Dictionary<string, byte[]> stale = new(before);
+        SortedDictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
+        foreach ((string key, byte[] value) in after)
+        {
+            if (!stale.Remove(key, out byte[]? old) || !old.AsSpan().SequenceEqual(value))
+            {
+                changes[key] = value;
+            }
+        }
+
+        foreach (string key in stale.Keys)
+        {
+            changes[key] = null;
+        }
+
+        return changes;
+    }
+
+    private IEnumerable<KeyValuePair<string, byte[]>> Encode(IEnumerable<string> ids) =>
+        ids.Select(id => Volumes.GetValueOrDefault(id)).OfType<CatalogVolume>()
+            .SelectMany(static v => VolumeDirectory.Encode(v.Record, v.Snapshots.Values));
+}

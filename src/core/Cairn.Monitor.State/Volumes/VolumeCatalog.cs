@@ -1,0 +1,107 @@
+using System.Collections.Immutable;
+using Cairn.Maps;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>
+/// All volumes of the cluster, and who has them open. It is part of the replicated state but not of the map, so its size does not affect
+/// OSDs or clients. The map has only what OSDs enforce: writers, snapshot IDs, purges and recent fences.
+/// </summary>
+public sealed record VolumeCatalog
+{
+    public static VolumeCatalog Empty { get; } = new();
+
+    /// <summary>The catalog of each pool. A pool that has none is still managed by clients of an older release.</summary>
+    public ImmutableSortedDictionary<long, PoolCatalog> Pools { get; private init; } = ImmutableSortedDictionary<long, PoolCatalog>.Empty;
+
+    /// <summary>The clones that depend on each snapshot.</summary>
+    public ImmutableSortedDictionary<(VolumeKey Volume, ulong Snapshot), ImmutableSortedSet<VolumeKey>> Children { get; private init; } =
+        ImmutableSortedDictionary<(VolumeKey, ulong), ImmutableSortedSet<VolumeKey>>.Empty;
+
+    /// <summary>The volumes that each process has open.</summary>
+    public ImmutableSortedDictionary<VolumeSession, ImmutableSortedSet<VolumeKey>> Sessions { get; private init; } =
+        ImmutableSortedDictionary<VolumeSession, ImmutableSortedSet<VolumeKey>>.Empty;
+
+    /// <summary>The volumes that servers have exported under each name, according to their handles and tombstones.</summary>
+    public ImmutableSortedDictionary<string, ImmutableSortedSet<VolumeKey>> Exports { get; private init; } =
+        ImmutableSortedDictionary.Create<string, ImmutableSortedSet<VolumeKey>>(StringComparer.Ordinal);
+
+    /// <summary>The number of open handles of each entity that has any.</summary>
+    public ImmutableSortedDictionary<string, int> HandleCounts { get; private init; } =
+        ImmutableSortedDictionary.Create<string, int>(StringComparer.Ordinal);
+
+    public CatalogVolume? Find(VolumeKey key) => Pools.GetValueOrDefault(key.Pool)?.Volumes.GetValueOrDefault(key.Id);
+
+    public ImmutableSortedSet<VolumeKey> GetChildren(VolumeKey volume, ulong snapshot) =>
+        Children.GetValueOrDefault((volume, snapshot), []);
+
+    /// <summary>Returns the pools whose volumes are not known yet. Any snapshot may have clones in them.</summary>
+    public IEnumerable<Pool> GetPendingPools(OsdMap map) => map.Pools.Values.Where(p => Pools.GetValueOrDefault(p.Id)?.IsLoaded != true);
+
+    internal static VolumeCatalog FromWire(MonitorSnapshot snapshot) => snapshot.Catalogs.Aggregate(
+        snapshot.Volumes.Aggregate(Empty, static (catalog, volume) => catalog.With(CatalogVolume.FromWire(volume))),
+        static (catalog, pool) =>
+            catalog.WithPool(pool.Pool, p => p.WithVersion(pool.Version) with { IsLoaded = pool.Loaded, IsMigrating = pool.Migrating }));
+
+    internal void WriteTo(MonitorSnapshot snapshot)
+    {
+        foreach ((long id, PoolCatalog pool) in Pools)
+        {
+            snapshot.Catalogs.Add(
+                new PoolCatalogState { Pool = id, Version = pool.Version, Loaded = pool.IsLoaded, Migrating = pool.IsMigrating });
+            snapshot.Volumes.AddRange(pool.Volumes.Values.Select(static v => v.ToWire()));
+        }
+    }
+
+    internal VolumeCatalog With(CatalogVolume volume) => Replace(volume.Key, volume);
+
+    internal VolumeCatalog Without(VolumeKey key) => Replace(key, null);
+
+    internal VolumeCatalog WithPool(long pool, Func<PoolCatalog, PoolCatalog> change) =>
+        this with { Pools = Pools.SetItem(pool, change(Pools.GetValueOrDefault(pool, PoolCatalog.Empty))) };
+
+    internal VolumeCatalog WithoutPool(long pool) =>
+        Pools.GetValueOrDefault(pool, PoolCatalog.Empty).Volumes.Values.Aggregate(this, static (catalog, v) => catalog.Reindex(v, null))
+            with { Pools = Pools.Remove(pool) };
+
+    /// <summary>Marks every pool for comparison with its volume directory, which may be newer than a restored monitor.</summary>
+    internal VolumeCatalog Unload(OsdMap map) => Pools.Keys.Aggregate(this, (catalog, pool) =>
+        map.Pools.GetValueOrDefault(pool)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true
+            ? catalog.WithPool(pool, static p => p with { IsLoaded = false, IsMigrating = false })
+            : catalog.WithoutPool(pool));
+
+    private static ImmutableSortedDictionary<T, ImmutableSortedSet<VolumeKey>> Link<T>(
+        ImmutableSortedDictionary<T, ImmutableSortedSet<VolumeKey>> index, T key, VolumeKey volume, bool isAdded)
+        where T : notnull
+    {
+        ImmutableSortedSet<VolumeKey> set = index.GetValueOrDefault(key, []);
+        set = isAdded ? set.Add(volume) : set.Remove(volume);
+        return set.IsEmpty ? index.Remove(key) : index.SetItem(key, set);
+    }
+
+    private VolumeCatalog Replace(VolumeKey key, CatalogVolume? volume) =>
+        Reindex(Find(key), volume).WithPool(key.Pool, p => p.With(key.Id, volume));
+
+    private VolumeCatalog Reindex(CatalogVolume? before, CatalogVolume? after) =>
+        Index(before, isAdded: false).Index(after, isAdded: true);
+
+    private VolumeCatalog Index(CatalogVolume? volume, bool isAdded)
+    {
+        VolumeCatalog next = volume?.Record.Parent is { } parent
+            ? this with { Children = Link(Children, (new VolumeKey(parent.Pool, parent.Id), parent.Snapshot), volume.Key, isAdded) }
+            : this;
+        foreach (Maps.Volumes.VolumeHandle handle in volume?.LiveHandles ?? [])
+        {
+            int count = next.HandleCounts.GetValueOrDefault(handle.Entity) + (isAdded ? 1 : -1);
+            next = next with
+            {
+                Sessions = Link(next.Sessions, VolumeSession.Of(handle), volume!.Key, isAdded),
+                HandleCounts = count == 0 ? next.HandleCounts.Remove(handle.Entity) : next.HandleCounts.SetItem(handle.Entity, count),
+            };
+        }
+
+        return (volume?.Handles ?? []).Where(static h => h.ExportName.Length > 0)
+            .Aggregate(next, (catalog, h) => catalog with { Exports = Link(catalog.Exports, h.ExportName, volume!.Key, isAdded) });
+    }
+}

@@ -1,0 +1,89 @@
+using Cairn.Maps.Commands;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
+using Cairn.Maps.Volumes;
+using Action = Cairn.Maps.Volumes.VolumeCommand.ActionOneofCase;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>Formats the commands on volumes for the cluster log, with the names that the volumes have at that time.</summary>
+public static class VolumeCommandFormatter
+{
+    /// <returns>Null if the command is not about a volume, and an empty string if it is too frequent to be logged.</returns>
+    public static string? Format(Command envelope, MonitorState state)
+    {
+        if (state.Map is null)
+        {
+            return null;
+        }
+
+        CatalogView view = new(state.Map, state.Volumes);
+        string? FindPath(long pool, string ns) =>
+            VolumeKey.FromNamespace(new NamespaceId(pool, ns)) is { } key && state.Volumes.Find(key) is { } found
+                ? view.GetPath(found)
+                : null;
+        return envelope switch
+        {
+            { Volume: { Volumes.Count: > 0 } command } => Format(view, command),
+            { NamespaceAcquire: { } a } when FindPath(a.Pool, a.Namespace) is { } path => $"volume lock {path} for {a.Entity} on {a.Host}",
+            { NamespaceRelease: { } r } when FindPath(r.Pool, r.Namespace) is { } path =>
+                $"volume unlock {path}{(r.Entity.Length > 0 ? $" (held by {r.Entity})" : "")}",
+            _ => null,
+        };
+    }
+
+    private static string Format(CatalogView view, VolumeCommand command)
+    {
+        string[] paths =
+        [
+            .. command.Volumes.Select(t => view.Catalog.Find(new VolumeKey(t.Pool, t.Id)) is { } volume
+                ? view.GetPath(volume)
+                : $"{view.GetPoolName(t.Pool)}/{t.Name}"),
+        ];
+        (string path, string at) = (paths[0], command.Snapshot.Length > 0 ? "@" + command.Snapshot : "");
+        string text = command.ActionCase switch
+        {
+            Action.Create when paths.Length > 1 => $"clone {paths[1]}{at} {path}",
+            Action.Create => $"{(command.Create.Import is null ? "create" : "import")} {path} {command.Create.Size}",
+            Action.Update => FormatUpdate(path, command.Update),
+            Action.Remove => $"rm {path}{(command.Remove.HasRetentionMs ? $" --retention {command.Remove.RetentionMs / 1000}s" : "")}",
+            Action.Undelete => $"trash restore {path} {command.Undelete.NewName}".TrimEnd(),
+            Action.Purge => $"trash purge {path}",
+            Action.BreakLock => $"break-lock {path}{(command.BreakLock.Host.Length > 0 ? " --host " + command.BreakLock.Host : "")}",
+            Action.BeginJob =>
+                $"{FormatJob(command.BeginJob.Kind)} {path}{at}{(command.BeginJob.Size > 0 ? $" {command.BeginJob.Size}" : "")}",
+            Action.FinishJob => $"{FormatJob(command.FinishJob.Kind)} {path} (completed)",
+            Action.SnapshotCommit =>
+                $"snapshot create {path}@{command.SnapshotCommit.Name} {string.Join(' ', paths[1..])}".TrimEnd(' ', '@'),
+            Action.SnapshotRemove => $"snapshot rm {path}@{string.Join(',', command.SnapshotRemove.Snapshots)}",
+            Action.SnapshotSchedule => $"snapshot schedule {path} " + (command.SnapshotSchedule.Rules.Count == 0
+                ? "none"
+                : string.Join(' ', command.SnapshotSchedule.Rules.Select(SnapshotScheduleCodec.FromWire))),
+            _ => "",
+        };
+        return text.Length == 0 ? "" : $"volume {text}{(command.Force ? " --force" : "")}";
+    }
+
+    private static string FormatUpdate(string path, VolumeUpdate update)
+    {
+        string?[] settings =
+        [
+            update.HasOperationsPerSecond ? $"iops {update.OperationsPerSecond}" : null,
+            update.HasBytesPerSecond ? $"bps {update.BytesPerSecond}" : null,
+            update.HasStrictLock ? $"lock {(update.StrictLock ? "strict" : "takeover")}" : null,
+            .. update.Labels.Select(static l => $"label {l.Name}={l.Value}"),
+        ];
+        return update.HasName ? $"rename {path} {update.Name}"
+            : update.HasSize ? $"resize {path} {update.Size}"
+            : $"set {path} {string.Join(' ', settings.OfType<string>())}";
+    }
+
+    private static string FormatJob(VolumeJobKind kind) => kind switch
+    {
+        VolumeJobKind.Import => "import",
+        VolumeJobKind.ImportDiff => "import-diff",
+        VolumeJobKind.Restore => "restore",
+        VolumeJobKind.Shrink => "resize --allow-shrink",
+        _ => "flatten",
+    };
+}

@@ -1,0 +1,217 @@
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
+using Action = Cairn.Maps.Volumes.VolumeCommand.ActionOneofCase;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>
+/// Dispatches volume commands, and handles those that create and update a volume. Each command resolves its name, checks the caller's
+/// access and makes its change in one step.
+/// </summary>
+internal static class VolumeCommandHandler
+{
+    /// <summary>The limit for one pool, including its trash. Each volume takes about 1 KiB of memory on every monitor.</summary>
+    public const int MaxVolumes = 250_000;
+
+    public const int MaxTargets = 1000;
+
+    /// <summary>A record has to fit into one omap operation, together with the entries that the completion of a job adds.</summary>
+    private const int MaxSizeHistory = 5000;
+
+    private const int MaxLabels = 32;
+    private const int MaxTextLength = 255;
+    private const uint DefaultObjectBytes = 4 << 20;
+
+    public static ChangeResult Apply(Draft draft, Command envelope, string entity)
+    {
+        VolumeCommand command = envelope.Volume;
+        if (draft.Map.VolumeFences is null)
+        {
+            return ChangeResult.Invalid(ErrorCode.UpgradeRequired, "this monitor's release does not support this command");
+        }
+
+        return CatalogEditor.Run(draft, entity, editor =>
+        {
+            VolumeRefusedException.ThrowIf(Validate(command));
+            return command.ActionCase switch
+            {
+                // The command's ID is random, and the same for each retry.
+                Action.Create => Create(editor, command, Convert.ToHexStringLower(envelope.Id.Span)),
+                Action.Update => Update(editor, command),
+                Action.Remove => VolumeTrashHandler.Remove(editor, command),
+                Action.Undelete => VolumeTrashHandler.Undelete(editor, command),
+                Action.Purge => VolumeTrashHandler.Purge(editor, command),
+                Action.Open => VolumeOpenHandler.Open(editor, command),
+                Action.Close => VolumeOpenHandler.Close(editor, command),
+                Action.BreakLock => VolumeLockHandler.BreakLock(editor, command),
+                Action.BeginJob => VolumeJobHandler.Begin(editor, command),
+                Action.FinishJob => VolumeJobHandler.Finish(editor, command),
+                Action.SnapshotCreate => VolumeSnapshotHandler.Create(editor, command),
+                Action.SnapshotCommit => VolumeSnapshotHandler.Commit(editor, command),
+                Action.SnapshotRemove => VolumeSnapshotHandler.Remove(editor, command),
+                Action.SnapshotSchedule => VolumeSnapshotHandler.Schedule(editor, command),
+                Action.MarkDiffBase => VolumeSnapshotHandler.MarkDiffBase(editor, command),
+                _ => throw new VolumeRefusedException(ErrorCode.UpgradeRequired, "this monitor's release does not support this command"),
+            };
+        });
+    }
+
+    /// <returns>The validation error, or null.</returns>
+    public static string? Validate(VolumeCommand command) =>
+        command.Volumes.Count > (command.Describe is { Snapshots: true } ? 1 : MaxTargets)
+            || (command.Volumes.Count == 0 && command.Heartbeat is null)
+            ? $"specify between 1 and {MaxTargets} volumes"
+        : command.Client is not { Id: > 0 } client ? "the client ID is missing"
+        : new[] { client.Host, client.Process, command.Open?.Endpoint, command.BreakLock?.Host, command.Snapshot }
+            .Concat(command.Open?.ExportName.Split('/', 2) ?? [])
+            .Any(static text => text is not null && (text.Length > MaxTextLength || text.Any(char.IsControl)))
+            ? $"host, process, endpoint, export and snapshot names must be printable and at most {MaxTextLength} characters long"
+        : null;
+
+    /// <summary>Requires that the record has room for another change of size.</summary>
+    public static void RequireSizeHistoryCapacity(CatalogView view, CatalogVolume volume) => VolumeRefusedException.ThrowIf(
+        volume.Record.SizeHistory.Count >= MaxSizeHistory
+            ? $"the snapshots of volume '{view.GetPath(volume)}' already have {MaxSizeHistory} different sizes; remove some first"
+            : null,
+        ErrorCode.LimitExceeded);
+
+    public static void RequireUnusedName(CatalogView view, long pool, string name)
+    {
+        VolumeRefusedException.ThrowIf(VolumeNames.Validate(name), ErrorCode.InvalidName);
+        VolumeRefusedException.ThrowIf(
+            view.GetPool(pool).Names.ContainsKey(name) ? $"volume '{name}' already exists in pool '{view.GetPoolName(pool)}'" : null,
+            ErrorCode.VolumeExists);
+    }
+
+    private static string Create(CatalogEditor editor, VolumeCommand command, string id)
+    {
+        (long pool, string name, VolumeCreate create) = (command.Volumes[0].Pool, command.Volumes[0].Name, command.Create);
+        PoolCatalog volumes = editor.GetPool(pool);
+        editor.Require(VolumeAccess.Use, pool, null, "create volumes");
+        if (create.Import is not null && volumes.Names.TryGetValue(name, out string? existing)
+            && volumes.Volumes[existing] is { Record.Job.Kind: VolumeJobKind.Import } abandoned)
+        {
+            editor.RequireClosed(abandoned, static _ => true, command.Force, $"import volume '{editor.GetPath(abandoned)}'");
+            VolumeTrashHandler.MoveToTrash(editor, abandoned, retentionMs: 0);
+        }
+
+        RequireUnusedName(editor, pool, name);
+        VolumeRefusedException.ThrowIf(
+            volumes.Volumes.Count >= MaxVolumes
+                ? $"pool '{editor.GetPoolName(pool)}' already has {MaxVolumes} volumes, including its trash"
+                : null,
+            ErrorCode.LimitExceeded);
+        VolumeRecord record = command.Volumes is [_, var parent]
+            ? CreateCloneRecord(editor, parent, command.Snapshot)
+            : new VolumeRecord { Size = create.Size, ObjectSize = create.ObjectSize == 0 ? DefaultObjectBytes : create.ObjectSize };
+        VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(record.Size) ?? VolumeNames.ValidateObjectSize(record.ObjectSize));
+        (record.Id, record.Name, record.CreatedUnixMs) = (id, name, editor.Draft.StampUnixMs);
+        record.Size = VolumeNames.AlignSize(record.Size);
+        CatalogVolume volume = new(pool, record);
+        VolumeRefusedException.ThrowIf(
+            volumes.Volumes.ContainsKey(id) || !editor.GetLock(volume).IsEmpty ? "the command ID has been used before" : null);
+
+        editor.ClaimDirectory(pool);
+        volume = editor.Update(volume, static r => r.ValidFrom = r.Version);
+        editor.Reply.Id = id;
+        if (create.Import is not null)
+        {
+            VolumeJobHandler.BeginImport(editor, command, volume);
+        }
+
+        return $"created volume '{editor.GetPath(volume)}'";
+    }
+
+    private static VolumeRecord CreateCloneRecord(CatalogEditor editor, VolumeTarget target, string label)
+    {
+        CatalogVolume parent = editor.Find(target, VolumeAccess.Read, "clone this volume");
+        ulong snapshot = editor.FindSnapshot(parent, label);
+        editor.RequireReadable(parent, snapshot);
+        VolumeRefusedException.ThrowIf(
+            editor.GetAncestors(parent).All.Count + 1 >= VolumeRecord.MaxAncestors
+                ? $"a chain of clones is limited to {VolumeRecord.MaxAncestors} volumes; flatten '{editor.GetPath(parent)}' and remove its "
+                    + "older snapshots first"
+                : null,
+            ErrorCode.LimitExceeded);
+        ulong size = SizeHistory.GetAtSnapshot(parent.Record, snapshot).Size;
+        return new VolumeRecord
+        {
+            Size = size,
+            ObjectSize = parent.Record.ObjectSize,
+            Parent = new VolumeParent { Pool = parent.Pool, Id = parent.Record.Id, Snapshot = snapshot, Size = size },
+        };
+    }
+
+    private static string Update(CatalogEditor editor, VolumeCommand command)
+    {
+        VolumeUpdate update = command.Update;
+        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
+        if (update.HasName)
+        {
+            editor.Require(VolumeAccess.Use, volume.Pool, null, "rename volumes");
+            RequireUnusedName(editor, volume.Pool, update.Name);
+        }
+
+        if (update.HasOperationsPerSecond || update.HasBytesPerSecond || update.HasStrictLock)
+        {
+            editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "change the limits or the lock mode of a volume");
+            VolumeRefusedException.ThrowIf(
+                Math.Max(update.OperationsPerSecond, update.BytesPerSecond) > long.MaxValue ? "a limit must not be negative" : null);
+        }
+
+        volume = update.HasSize ? Grow(editor, volume, update.Size) : volume;
+        volume = editor.Update(volume, record =>
+        {
+            record.Name = update.HasName ? update.Name : record.Name;
+            record.OperationsPerSecond = update.HasOperationsPerSecond ? update.OperationsPerSecond : record.OperationsPerSecond;
+            record.BytesPerSecond = update.HasBytesPerSecond ? update.BytesPerSecond : record.BytesPerSecond;
+            record.StrictLock = update.HasStrictLock ? update.StrictLock : record.StrictLock;
+            SetLabels(record, update.Labels);
+        });
+        editor.Reply.Id = volume.Record.Id;
+        return $"updated volume '{editor.GetPath(volume)}'";
+    }
+
+    private static CatalogVolume Grow(CatalogEditor editor, CatalogVolume volume, ulong size)
+    {
+        VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(size));
+        editor.RequireConsistent(volume);
+        size = VolumeNames.AlignSize(size);
+        VolumeRefusedException.ThrowIf(
+            size < volume.Record.Size
+                ? $"cannot shrink volume '{editor.GetPath(volume)}' from {volume.Record.Size} bytes: "
+                    + $"data beyond byte {size} would be lost; use --allow-shrink to proceed"
+                : null,
+            ErrorCode.ConfirmationRequired);
+        VolumeRefusedException.ThrowIf(volume.Record.PreviousSize > 0 ? editor.DescribeJob(volume) : null, ErrorCode.VolumeIncomplete);
+        RequireSizeHistoryCapacity(editor, volume);
+        editor.FenceReaders(volume); // Readers learn the new size, and monitors that are rolled back past this change are detected.
+        return editor.Update(volume, r => SizeHistory.Set(r, editor.GetSnapshots(volume), size, 0, r.Parent?.Size ?? 0));
+    }
+
+    private static void SetLabels(VolumeRecord record, IReadOnlyCollection<Maps.Wire.Option> changes)
+    {
+        Maps.Wire.Option[] labels =
+        [
+            .. changes.Reverse().Concat(record.Labels)
+                .DistinctBy(static l => l.Name)
+                .Where(static l => l.Value.Length > 0)
+                .OrderBy(static l => l.Name, StringComparer.Ordinal)
+                .Select(static l => new Maps.Wire.Option { Name = l.Name, Value = l.Value }), // Without unknown fields.
+        ];
+        VolumeRefusedException.ThrowIf(labels.Length > MaxLabels ? $"a volume can have at most {MaxLabels} labels" : null);
+        VolumeRefusedException.ThrowIf(changes.All(IsValidLabel)
+            ? null
+            : "a label's name must contain only letters, digits, '-', '_', '.' and '/', its value must be printable, "
+                + $"and each must be at most {MaxTextLength} characters long");
+        record.Labels.Clear();
+        record.Labels.AddRange(labels);
+    }
+
+    private static bool IsValidLabel(Maps.Wire.Option label) =>
+        label.Name.Length is > 0 and <= MaxTextLength
+        && label.Name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.' or '/')
+        && label.Value.Length <= MaxTextLength && !label.Value.Any(char.IsControl);
+}

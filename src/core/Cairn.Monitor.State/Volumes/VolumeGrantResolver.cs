@@ -1,0 +1,46 @@
+using System.Text.RegularExpressions;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>Binds the grants for single volumes to their IDs, so that a grant follows a rename and never passes to another.</summary>
+internal static partial class VolumeGrantResolver
+{
+    /// <returns>The refusal, or null if <paramref name="caps"/> has been resolved.</returns>
+    public static ChangeResult? Resolve(Draft draft, ref ClientCaps caps)
+    {
+        if (draft.Map.VolumeFences is null)
+        {
+            // Replaying an older entry must refuse what its release could not parse.
+            return NewSyntax().IsMatch($"{caps.Mon},{caps.Osd}")
+                ? ChangeResult.Invalid(ErrorCode.UpgradeRequired, "this volume profile requires an upgraded cluster that has a pool")
+                : null;
+        }
+
+        CatalogView view = new(draft.Map, draft.Volumes);
+        string AddIds(string text) => UnresolvedGrant().Replace(text, match =>
+        {
+            (string pool, string name) = (match.Groups[1].Value.Trim('"', '\''), match.Groups[2].Value.Trim('"', '\''));
+            long poolId = draft.Map.FindPool(pool)?.Id
+                ?? throw new VolumeRefusedException(ErrorCode.PoolNotFound, $"pool '{pool}' does not exist");
+            return $"{match.Value} id={view.Find(new VolumeTarget { Pool = poolId, Name = name }, VolumeAccess.Read, "").Record.Id}";
+        });
+        try
+        {
+            caps = new ClientCaps(AddIds(caps.Mon), AddIds(caps.Osd));
+            return null;
+        }
+        catch (VolumeRefusedException refused)
+        {
+            return refused.Result;
+        }
+    }
+
+    [GeneratedRegex(@"profile\s+volumes(-|\s+pool=[^\s,;]+\s+volume=)")]
+    private static partial Regex NewSyntax();
+
+    [GeneratedRegex(@"pool=([^\s,;]+)\s+volume=([^\s,;]+)(?=\s*([,;]|$))")]
+    private static partial Regex UnresolvedGrant();
+}

@@ -1,0 +1,103 @@
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>Applies the catalog's rules to the exclusive lock of a volume, and breaks locks.</summary>
+internal static class VolumeLockHandler
+{
+    private const int MaxFences = 64;
+
+    /// <returns>The refusal, or null if the caller may write, or if the namespace is not a volume in the catalog.</returns>
+    public static ChangeResult? CheckAcquire(Draft draft, NamespaceAcquire command)
+    {
+        if (VolumeKey.FromNamespace(new NamespaceId(command.Pool, command.Namespace)) is not { } key
+            || !draft.Volumes.Pools.TryGetValue(key.Pool, out PoolCatalog? pool) || (!pool.IsLoaded && !command.HasOpenedVersion))
+        {
+            return null;
+        }
+
+        ChangeResult result = CatalogEditor.Run(draft, command.Entity, editor =>
+        {
+            CatalogVolume? volume = editor.GetPool(key.Pool).Volumes.GetValueOrDefault(key.Id);
+            ulong opened = command.HasOpenedVersion ? command.OpenedVersion : ulong.MaxValue;
+            VolumeRefusedException.ThrowIf(editor.GetInvalidationReason(volume, 0, opened, command.Host), ErrorCode.VolumeInvalidated);
+            if (!command.HasOpenedVersion)
+            {
+                editor.RequireConsistent(volume!);
+            }
+
+            // A flatten never displaces a live writer, which flattens the volume itself.
+            VolumeHandle[] owners = [.. FindLiveOwners(editor, volume!, command)];
+            VolumeRefusedException.ThrowIf(
+                owners.Length == 0 ? null
+                : command.PreservesContent ? $"volume '{editor.GetPath(volume!)}' is being written by {CatalogView.FormatUsers(owners)}"
+                : volume!.Record.StrictLock && !owners.All(static h => h.RunsJob)
+                    ? $"volume '{editor.GetPath(volume)}' has a strict lock, which is held by {CatalogView.FormatUsers(owners)}; stop that "
+                        + $"client, or run 'cairn volume break-lock {editor.GetPath(volume)}'"
+                : null,
+                ErrorCode.VolumeInUse);
+            return "";
+        });
+        return result.Status == CommandStatus.Ok ? null : result;
+    }
+
+    public static string BreakLock(CatalogEditor editor, VolumeCommand command)
+    {
+        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "break the lock of this volume");
+        (string host, string path, NamespaceState state) = (command.BreakLock.Host, editor.GetPath(volume), editor.GetLock(volume));
+        editor.Reply.Id = volume.Record.Id;
+        if (host.Length > 0)
+        {
+            editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "fence a host");
+            bool IsOnHost(VolumeHandle handle) => handle.Snapshot == 0 && (handle.Client.Host == host || handle.Entity == host);
+            editor.Reply.Evicted = (uint)editor.GetUsers(volume).Count(IsOnHost);
+            editor.CountBrokenLock(volume);
+            editor.FenceWriters(volume, w => w.Host == host || w.Entity == host);
+            editor.FenceReaders(volume);
+            volume = editor.Update(volume, record =>
+            {
+                HostFence[] others = [.. record.Fences.Where(f => f.Host != host).TakeLast(MaxFences - 1)];
+                record.Fences.Clear();
+                record.Fences.AddRange([.. others, new HostFence { Host = host, Version = record.Version }]);
+            });
+            editor.DropHandles(volume, IsOnHost, mayReconnect: true);
+            return $"fenced {host} from volume '{path}' ({editor.Reply.Evicted} open handle(s))";
+        }
+
+        VolumeOpenHandler.ForgetExportName(editor, volume, path, static _ => true);
+        if (state.Writers.IsEmpty)
+        {
+            // Only the caller can judge whether the clients of former servers know what has been written since.
+            editor.DropHandles(volume, static h => h is { Lapsed: true, Endpoint.Length: > 0 });
+            if (!state.IsEmpty)
+            {
+                editor.SetLock(state with { PreviousServers = [] });
+            }
+
+            return $"volume '{path}' is not locked; its former clients may reconnect";
+        }
+
+        editor.FenceWriters(volume, static _ => true);
+        bool IsOwner(VolumeHandle handle) => handle.Writable && state.FindWriter(handle.Entity, handle.Client.Id) is not null;
+        VolumeHandle? owner = volume.LiveHandles.FirstOrDefault(IsOwner);
+        volume = editor.DropHandles(volume, IsOwner, mayReconnect: true);
+        if (owner is not null)
+        {
+            // See CatalogEditor.CountBrokenLock.
+            VolumeHandle tombstone = new(owner) { Lapsed = true, Endpoint = "", SinceUnixMs = editor.Draft.ClockMs };
+            editor.Put(volume with { Handles = [tombstone, .. volume.Handles] });
+        }
+
+        return $"broke the lock on volume '{path}'";
+    }
+
+    /// <summary>Returns the handles of the writers that the caller would displace. Its predecessor at the same endpoint is dead.</summary>
+    private static IEnumerable<VolumeHandle> FindLiveOwners(CatalogView view, CatalogVolume volume, NamespaceAcquire command) =>
+        view.GetUsers(volume).Where(h => h.Writable && view.GetLock(volume).FindWriter(h.Entity, h.Client.Id) is { } writer
+            && !writer.Matches(command.Entity, command.Incarnation) && !writer.HasEndpoint(command.Endpoint)
+            && !(command.KeepWriters && writer.IsShared));
+}

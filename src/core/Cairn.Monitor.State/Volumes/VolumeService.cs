@@ -1,0 +1,213 @@
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>
+/// The leader's part of the volume catalog that does not pass through the Raft log: it answers queries and heartbeats, and determines which
+/// processes have stopped sending them. This state is volatile, the caller supplies the time, and calls must not be concurrent.
+/// </summary>
+public sealed class VolumeService
+{
+    /// <summary>Clients send a heartbeat every two seconds. This leaves time for a server to restart, and for a change of leader.</summary>
+    public const long SessionTimeoutMs = 40_000;
+
+    /// <summary>A job expires sooner, so that a killed command can be repeated immediately. A slow one just registers again.</summary>
+    public const long JobTimeoutMs = 6_000;
+
+    /// <summary>If the leader was suspended or out of office for this long, the silence of clients proves nothing.</summary>
+    private const long MaxTickGapMs = 3_000;
+
+    private const int PageVolumes = 2000;
+    private const int MaxReasonLength = 300;
+
+    private readonly SortedDictionary<VolumeSession, (long SeenMs, Dictionary<VolumeKey, string> Waits)> _sessions = [];
+    private long _lastTickMs = long.MinValue / 2;
+
+    /// <summary>Whether the leader answers the command by itself.</summary>
+    public static bool IsQuery(VolumeCommand command) => command is { List: not null } or { Describe: not null } or { Heartbeat: not null };
+
+    /// <summary>Whether the answer to a query must reflect every command that has been completed.</summary>
+    public static bool NeedsReadBarrier(VolumeCommand command) => command.Heartbeat is not { Confirm: false };
+
+    /// <returns>The refusal, or null if the client's map is part of these monitors' history.</returns>
+    public static CommandResult? CheckHistory(MonitorState state, VolumeCommand command)
+    {
+        bool isLost = command.KnownEpoch > state.Epoch.Value
+            || (command.KnownDigest != 0 && state.Digests.Find(new Maps.Epoch(command.KnownEpoch)) is not 0 and var digest
+                && digest != command.KnownDigest);
+        string message = $"the monitors have lost epoch {command.KnownEpoch}, which this client has; run 'cairn health'";
+        return isLost ? ChangeResult.Refused(ErrorCode.HistoryDiverged, message).ToWire() : null;
+    }
+
+    /// <summary>Adds the descriptions of its volumes to the result of a command. The log's result cache does not store them.</summary>
+    public static CommandResult Complete(MonitorState state, VolumeCommand command, CommandResult result)
+    {
+        if (result is { Status: CommandStatus.Ok, Volume: { } reply })
+        {
+            CatalogView view = new(state.Map!, state.Volumes);
+            IEnumerable<VolumeKey> keys = command.SnapshotCommit is not null
+                ? command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id))
+                : [new VolumeKey(command.Volumes[0].Pool, reply.Id)];
+            result = result.Clone();
+            result.Volume.Volumes.AddRange(keys.Select(state.Volumes.Find).OfType<CatalogVolume>()
+                .Select(v => view.Describe(v, reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot)));
+        }
+
+        return result;
+    }
+
+    public CommandResult Answer(MonitorState state, string entity, VolumeCommand command, long nowMs)
+    {
+        ChangeResult result;
+        try
+        {
+            VolumeRefusedException.ThrowIf(VolumeCommandHandler.Validate(command));
+            CatalogView view = new(state.Map!, state.Volumes, entity);
+            VolumeDescription DescribeTarget(VolumeTarget target) =>
+                Describe(view, view.Find(target, VolumeAccess.Read, "read this volume"), command.Describe.Snapshots);
+            VolumeReply reply = command.Heartbeat is not null ? AnswerHeartbeat(view, command, nowMs)
+                : command.List is not null ? List(view, command.Volumes[0].Pool, command.List)
+                : new VolumeReply { Volumes = { command.Volumes.Select(DescribeTarget) } };
+            result = ChangeResult.Ok() with { Volume = reply };
+        }
+        catch (VolumeRefusedException refused)
+        {
+            result = refused.Result;
+        }
+
+        return (result with { Epoch = state.Epoch.Value }).ToWire();
+    }
+
+    /// <summary>Records a rejected heartbeat, for example after a key was revoked. The process is alive, and its I/O waits.</summary>
+    public void RecordRejectedHeartbeat(MonitorState state, string entity, VolumeCommand command, string reason, long nowMs)
+    {
+        VolumeSession session = new(entity, command.Client?.Id ?? 0);
+        if (state.Volumes.Sessions.TryGetValue(session, out var volumes))
+        {
+            _sessions[session] = (nowMs, volumes.ToDictionary(static key => key, _ => reason));
+        }
+    }
+
+    /// <summary>Returns the volumes whose I/O is blocked, with the process and the reason.</summary>
+    public IReadOnlyList<(VolumeKey Volume, string Reason)> GetBlockedVolumes() =>
+        [.. _sessions.SelectMany(static s => s.Value.Waits.Select(w => (w.Key, $"{s.Key.Entity}: {w.Value}")))];
+
+    /// <summary>Returns the changes that are due. The leader calls this at least once per second.</summary>
+    public IReadOnlyList<Change> Evaluate(MonitorState state, long nowMs)
+    {
+        bool hasGap = nowMs - _lastTickMs > MaxTickGapMs;
+        _lastTickMs = nowMs;
+        foreach (VolumeSession ended in _sessions.Keys.Where(s => hasGap || !state.Volumes.Sessions.ContainsKey(s)).ToArray())
+        {
+            _sessions.Remove(ended);
+        }
+
+        HashSet<VolumeSession> runners =
+        [
+            .. state.Volumes.Pools.Values.SelectMany(static p => p.Unsettled.SelectMany(id => p.Volumes[id].LiveHandles))
+                .Where(static h => h.RunsJob).Select(VolumeSession.Of),
+        ];
+        List<Change> changes = CatalogLoader.CanEnable(state.Map!, state.ActiveFeatureLevel, state.GetOsdRecord)
+            ? [new Change { CatalogEnable = new CatalogEnable() }]
+            : [];
+        foreach (VolumeSession session in state.Volumes.Sessions.Keys)
+        {
+            _sessions.TryAdd(session, (nowMs, []));
+            long silentMs = nowMs - _sessions[session].SeenMs;
+            if (silentMs > (runners.Contains(session) ? JobTimeoutMs : SessionTimeoutMs))
+            {
+                HandlesExpired expired = new() { Entity = session.Entity, Client = session.Client };
+                expired.JobsOnly = silentMs <= SessionTimeoutMs;
+                changes.Add(new Change { HandlesExpired = expired });
+            }
+        }
+
+        return changes;
+    }
+
+    private VolumeReply AnswerHeartbeat(CatalogView view, VolumeCommand command, long nowMs)
+    {
+        VolumeSession session = new(view.Entity, command.Client.Id);
+        VolumeReply reply = new() { VerifiedEpoch = view.Map.Epoch.Value };
+        Dictionary<VolumeKey, string> waits = [];
+        foreach (HandleReport report in command.Heartbeat.Handles.Where(static h => h.Volume is not null))
+        {
+            VolumeKey key = new(report.Volume.Pool, report.Volume.Id);
+            CatalogVolume? volume = view.Catalog.Find(key);
+            bool isRegistered = volume?.LiveHandles.Any(h => h.Number == report.Number && VolumeSession.Of(h) == session) == true;
+            HandleStatus? status =
+                view.Map.Pools.ContainsKey(key.Pool) && view.Catalog.Pools.GetValueOrDefault(key.Pool) is not { IsLoaded: true }
+                    ? new() { Unknown = true }
+                : !isRegistered && view.Map.Pools.ContainsKey(key.Pool) && !view.Allows(VolumeAccess.Read, key.Pool, key.Id)
+                    ? new() { Unknown = true }
+                : view.GetInvalidationReason(volume, report.Snapshot, report.OpenedVersion, command.Client.Host) is { } reason
+                    ? new() { Invalid = reason }
+                : !isRegistered ? new() { Unregistered = true }
+                : volume!.Record.Version != report.KnownVersion ? new() { Record = volume.Record }
+                : null;
+            status?.Number = report.Number;
+            reply.Handles.AddRange(status is null ? [] : [status]);
+            if (isRegistered && report.WaitReason.Length > 0)
+            {
+                waits[key] = string.Concat(report.WaitReason.Where(static c => !char.IsControl(c)).Take(MaxReasonLength));
+            }
+        }
+
+        if (!command.Heartbeat.Confirm && view.Catalog.Sessions.TryGetValue(session, out var volumes))
+        {
+            _sessions[session] = (nowMs, waits);
+            HashSet<ulong> reported = [.. command.Heartbeat.Handles.Select(static h => h.Number)];
+            reply.Handles.AddRange(
+                from key in volumes
+                from handle in view.Catalog.Find(key)!.LiveHandles
+                where VolumeSession.Of(handle) == session && !reported.Contains(handle.Number)
+                select new HandleStatus { Number = handle.Number, Stray = new VolumeTarget { Pool = key.Pool, Id = key.Id } });
+        }
+
+        return reply;
+    }
+
+    private VolumeReply List(CatalogView view, long poolId, VolumeList list)
+    {
+        PoolCatalog pool = view.GetPool(poolId);
+        if (!view.HasAnyAccess(poolId))
+        {
+            view.Require(VolumeAccess.Read, poolId, null, "list volumes");
+        }
+
+        CatalogVolume[] page =
+        [
+            .. pool.Volumes.Values
+                .Where(v => string.CompareOrdinal(v.Record.Id, list.AfterId) > 0 && (v.Record.Trash is not null) == list.Trash)
+                .Where(v => view.Allows(VolumeAccess.Read, poolId, v.Record.Id))
+                .Take(PageVolumes),
+        ];
+        IEnumerable<VolumeDescription> purging =
+            from state in list is { Trash: true, AfterId.Length: 0 } ? view.Map.Namespaces.Values : []
+            where state.Id.Pool == poolId && state.Removal is { Label.Length: > 0 } && VolumeNamespace.IsVolume(state.Id.Name)
+            let id = VolumeKey.FromNamespace(state.Id)!.Value.Id
+            where view.Allows(VolumeAccess.Read, poolId, id)
+            let trash = new VolumeTrashInfo { RemovedUnixMs = state.Removal!.TrashedUnixMs }
+            let volume = new VolumeRecord { Id = id, Name = state.Removal!.Label, Trash = trash }
+            select new VolumeDescription { Pool = poolId, Purging = true, Record = volume };
+        return new VolumeReply
+        {
+            Volumes = { page.Select(v => Describe(view, v, includeSnapshots: false)), purging },
+            NextId = page.Length == PageVolumes ? page[^1].Record.Id : "",
+        };
+    }
+
+    private VolumeDescription Describe(CatalogView view, CatalogVolume volume, bool includeSnapshots)
+    {
+        VolumeDescription description = view.Describe(volume, includeSnapshots ? static s => !s.Temporary : null);
+        description.WaitReason = volume.LiveHandles
+            .Select(h => _sessions.GetValueOrDefault(VolumeSession.Of(h)).Waits?.GetValueOrDefault(volume.Key))
+            .FirstOrDefault(static reason => reason is not null) ?? "";
+        return description;
+    }
+}

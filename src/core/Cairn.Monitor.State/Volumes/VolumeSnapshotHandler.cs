@@ -1,0 +1,156 @@
+using System.Collections.Immutable;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Namespaces;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>
+/// Handles the snapshots of volumes. A new snapshot is temporary until its creator has verified that it is one instant for all writers and
+/// commits it. If the creator dies first, the snapshot disappears with its handle, as does the snapshot that an export reads from.
+/// </summary>
+internal static class VolumeSnapshotHandler
+{
+    /// <summary>Any reader can mark a snapshot, which must not keep a schedule from freeing space indefinitely.</summary>
+    private const int MaxDiffBases = 16;
+
+    public static string Create(CatalogEditor editor, VolumeCommand command)
+    {
+        VolumeSnapshotCreate create = command.SnapshotCreate;
+        CatalogVolume[] volumes = FindAll(editor, command, create.ReadOnly ? VolumeAccess.Read : VolumeAccess.Use);
+        foreach (CatalogVolume volume in volumes)
+        {
+            editor.RequireConsistent(volume);
+            editor.RequireSnapshotName(volume, create.Name);
+            if (create.ReadOnly || volume.Record.Damage.Length > 0)
+            {
+                editor.RequireReadable(volume, 0);
+            }
+        }
+
+        editor.RequireSnapshotCapacity(volumes.Select(static v => v.Pool), volumes.Length);
+        ulong id = editor.AddSnapshot(volumes);
+        foreach (CatalogVolume volume in Enumerable.Reverse(volumes)) // The reply describes the one that is registered last.
+        {
+            VolumeOpenHandler.Register(
+                editor, command, volume.WithSnapshot(id, static s => s.Temporary = true),
+                new VolumeHandle { Snapshot = id, OwnsSnapshot = true });
+        }
+
+        return "";
+    }
+
+    public static string Commit(CatalogEditor editor, VolumeCommand command)
+    {
+        string name = command.SnapshotCommit.Name;
+        CatalogVolume[] volumes = FindAll(editor, command, VolumeAccess.Use);
+        foreach (CatalogVolume volume in volumes)
+        {
+            VolumeHandle handle = volume.Handles.FirstOrDefault(h => h.OwnsSnapshot && VolumeOpenHandler.IsSame(editor, command, h))
+                ?? throw new VolumeRefusedException(ErrorCode.SnapshotNotFound, "the snapshot expired before it was completed; try again");
+            if (name.Length > 0 && volume.Record.Job?.NewSnapshot == name)
+            {
+                editor.RequireConsistent(volume);
+            }
+
+            editor.RequireSnapshotName(volume, name);
+            CatalogVolume named = volume.WithSnapshot(handle.Snapshot, s => (s.Name, s.Temporary) = (name, false));
+            editor.Put(named with { Handles = volume.Handles.Remove(handle) });
+            editor.Reply.Snapshot = handle.Snapshot;
+        }
+
+        return $"created snapshot {editor.Reply.Snapshot} of {CatalogView.FormatList(volumes.Select(editor.GetPath), volumes.Length)}";
+    }
+
+    public static string Remove(CatalogEditor editor, VolumeCommand command)
+    {
+        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Manage, "remove snapshots");
+        VolumeRefusedException.ThrowIf(command.SnapshotRemove.Snapshots.Count > SnapshotHandler.MaxRemovalsPerCommand
+            ? $"too many snapshots (maximum {SnapshotHandler.MaxRemovalsPerCommand})"
+            : null);
+        SortedSet<ulong> ids = [.. command.SnapshotRemove.Snapshots.Select(label => editor.FindSnapshot(volume, label))];
+        foreach (ulong id in ids)
+        {
+            string action = $"remove snapshot '{editor.GetPath(volume, id)}'";
+            if (volume.Record.Job is { } job && (job.Snapshot == id || job.UndoSnapshot == id))
+            {
+                editor.RequireConsistent(volume);
+            }
+
+            editor.RequireNoClones([(volume.Key, id)], action);
+            editor.RequireClosed(volume, h => h.Snapshot == id, command.Force, action);
+        }
+
+        editor.RemoveSnapshots(editor.DropHandles(volume, h => ids.Contains(h.Snapshot)), ids);
+        return $"removed {ids.Count} snapshot(s) of volume '{editor.GetPath(volume)}'";
+    }
+
+    public static string Schedule(CatalogEditor editor, VolumeCommand command)
+    {
+        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Manage, "change snapshot schedules");
+        (NamespaceId id, SnapshotSet live) = (volume.Key.Namespace, editor.GetSnapshots(volume));
+        ImmutableArray<RetentionRule> rules = [.. command.SnapshotSchedule.Rules.Select(SnapshotScheduleCodec.FromWire)];
+        VolumeRefusedException.ThrowIf(SnapshotScheduleHandler.Validate(rules));
+        SnapshotSchedule? old = editor.Map.SnapshotSchedules.GetValueOrDefault(id);
+        if (rules.IsEmpty)
+        {
+            editor.Put((old?.SnapshotIds ?? []).Where(live.Contains).Aggregate(
+                volume, static (v, s) => v.WithSnapshot(s, static r => r.Scheduled = true)));
+            editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.Remove(id) });
+            return $"stopped the snapshot schedule of volume '{editor.GetPath(volume)}'; "
+                + "its snapshots are kept until a new schedule expires them";
+        }
+
+        editor.RequireSnapshotCapacity(old is null ? [volume.Pool] : []);
+        IEnumerable<ulong> adopted = volume.Snapshots.Values.Where(static s => s.Scheduled).Select(static s => s.Snapshot);
+        SnapshotSchedule schedule = old is null
+            ? new SnapshotSchedule(id, rules) { SnapshotIds = [.. adopted] }
+            : old with { Rules = rules };
+        editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.SetItem(id, schedule) });
+        editor.Reply.Expired = (uint)PredictExpired(editor, schedule, live).Count(s => CanExpire(editor, volume, s));
+        return $"set the snapshot schedule of volume '{editor.GetPath(volume)}' to {string.Join(' ', rules)}";
+    }
+
+    public static string MarkDiffBase(CatalogEditor editor, VolumeCommand command)
+    {
+        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Read, "export this volume");
+        ulong previous = command.MarkDiffBase.Previous;
+        volume = volume.GetSnapshot(previous).DiffBase ? volume.WithSnapshot(previous, static s => s.DiffBase = false) : volume;
+        ulong marked = editor.FindSnapshot(volume, command.Snapshot);
+        foreach (SnapshotRecord oldest in volume.Snapshots.Values.Where(s => s.DiffBase && s.Snapshot != marked).SkipLast(MaxDiffBases - 1))
+        {
+            volume = volume.WithSnapshot(oldest.Snapshot, static s => s.DiffBase = false);
+        }
+
+        editor.Put(volume.WithSnapshot(marked, static s => s.DiffBase = true));
+        return "";
+    }
+
+    /// <summary>Removes the snapshots that a schedule no longer retains, except for those that are still needed.</summary>
+    public static void RemoveExpired(Draft draft, CatalogVolume volume, IEnumerable<ulong> expired) =>
+        CatalogEditor.Run(draft, "", editor =>
+        {
+            editor.RemoveSnapshots(volume, [.. expired.Where(s => CanExpire(editor, volume, s))]);
+            return "";
+        });
+
+    /// <summary>Returns the snapshots that the next run expires. The snapshot that this run creates displaces an old one too.</summary>
+    private static ImmutableArray<ulong> PredictExpired(CatalogEditor editor, SnapshotSchedule schedule, SnapshotSet live)
+    {
+        const long MonthSeconds = 31 * 86_400;
+        long now = editor.Draft.StampUnixMs;
+        long shortestMs = 1000 * schedule.Rules.Min(static r => r.PeriodSeconds + (r.PeriodMonths * MonthSeconds));
+        Snapshot next = new(editor.Map.NewestSnapshot + 1, schedule.IsDue(now) ? now : now + shortestMs);
+        return (schedule with { SnapshotIds = schedule.SnapshotIds.Add(next.Id) }).FindExpired(live.With(next));
+    }
+
+    private static bool CanExpire(CatalogEditor editor, CatalogVolume volume, ulong snapshot) =>
+        !editor.IsSnapshotNeeded(volume, snapshot) && !volume.GetSnapshot(snapshot).DiffBase
+        && !editor.Catalog.GetPendingPools(editor.Map).Any();
+
+    private static CatalogVolume[] FindAll(CatalogEditor editor, VolumeCommand command, VolumeAccess needed) =>
+        [.. command.Volumes.Select(t => editor.Find(t, needed, "create a snapshot of this volume")).DistinctBy(static v => v.Key)];
+}

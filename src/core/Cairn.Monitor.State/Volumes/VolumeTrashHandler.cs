@@ -1,0 +1,150 @@
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
+
+namespace Cairn.Monitor.State.Volumes;
+
+/// <summary>
+/// Handles the removal of volumes and of their pools. The trash is part of the catalog. A volume enters the map only while OSDs purge it.
+/// </summary>
+internal static class VolumeTrashHandler
+{
+    public const ulong DefaultRetentionMs = 7 * 86_400_000;
+
+    /// <summary>The number of volumes of a pool that are purged at a time. Each has an entry in the map.</summary>
+    private const int MaxPurging = 1000;
+
+    public static string Remove(CatalogEditor editor, VolumeCommand command)
+    {
+        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "remove this volume");
+        editor.Require(VolumeAccess.Use, volume.Pool, null, "remove volumes");
+        bool isWorthless = volume.Record.Job?.Kind == VolumeJobKind.Import;
+        ulong retentionMs = isWorthless ? 0 : command.Remove.HasRetentionMs ? command.Remove.RetentionMs : DefaultRetentionMs;
+        if (retentionMs < DefaultRetentionMs && !isWorthless)
+        {
+            editor.Require(VolumeAccess.Manage, volume.Pool, null, "shorten the retention period of the trash");
+        }
+
+        string action = $"remove volume '{editor.GetPath(volume)}'";
+        editor.RequireNoClones([.. editor.GetSnapshots(volume).All.Select(s => (volume.Key, s.Id))], action);
+        editor.RequireClosed(volume, static _ => true, command.Force, action);
+        MoveToTrash(editor, volume, retentionMs);
+        editor.Reply.Id = volume.Record.Id;
+        return retentionMs == 0 ? $"removed volume '{editor.GetPath(volume)}'" : $"moved volume '{editor.GetPath(volume)}' to the trash";
+    }
+
+    public static void MoveToTrash(CatalogEditor editor, CatalogVolume volume, ulong retentionMs)
+    {
+        volume = editor.DropHandles(editor.Invalidate(volume), static h => h.Snapshot != 0);
+        editor.SetLock(new NamespaceState(volume.Key.Namespace));
+        editor.Update(volume, r => r.Trash = new VolumeTrashInfo
+        {
+            RemovedUnixMs = editor.Draft.StampUnixMs, PurgeAtMs = editor.Draft.ClockMs + (long)Math.Min(retentionMs, long.MaxValue / 4),
+        });
+    }
+
+    public static string Undelete(CatalogEditor editor, VolumeCommand command)
+    {
+        CatalogVolume volume = Find(editor, command.Volumes[0], VolumeAccess.Use, "restore volumes from the trash");
+        string name = command.Undelete.NewName.Length > 0 ? command.Undelete.NewName : volume.Record.Name;
+        VolumeRefusedException.ThrowIf(
+            volume.Record.Trash.PurgeAtMs <= editor.Draft.ClockMs
+                ? $"cannot restore volume '{editor.GetPath(volume)}': it is being purged"
+                : null,
+            ErrorCode.Refused);
+        VolumeRefusedException.ThrowIf(
+            editor.GetPool(volume.Pool).Names.ContainsKey(name)
+                ? $"another volume is named '{name}'; give a new name, as in 'cairn volume trash restore {editor.GetPath(volume)} NAME'"
+                : null,
+            ErrorCode.VolumeExists);
+        VolumeCommandHandler.RequireUnusedName(editor, volume.Pool, name);
+        volume = editor.Update(volume, r => (r.Name, r.Trash) = (name, null));
+        editor.FenceReaders(volume); // The new epoch detects monitors that are rolled back past this change, and would purge the volume.
+        editor.Reply.Id = volume.Record.Id;
+        return $"restored volume '{editor.GetPath(volume)}' from the trash";
+    }
+
+    public static string Purge(CatalogEditor editor, VolumeCommand command)
+    {
+        CatalogVolume volume = Find(editor, command.Volumes[0], VolumeAccess.Manage, "purge the trash");
+        editor.Update(volume, static r => r.Trash.PurgeAtMs = 0);
+        return $"volume '{editor.GetPath(volume)}' is being purged";
+    }
+
+    /// <summary>Moves the volumes whose retention period has expired from the catalog to the map, so that the OSDs purge them.</summary>
+    public static void StartPurgingExpired(Draft draft)
+    {
+        foreach ((long id, PoolCatalog pool) in draft.Volumes.Pools)
+        {
+            if (!pool.IsLoaded || pool.Trash.IsEmpty || pool.Trash.Min.PurgeAtMs > draft.ClockMs)
+            {
+                continue;
+            }
+
+            int purging = draft.Map.Namespaces.Values.Count(n => n.Id.Pool == id && n.Removal is { IsBeingDeleted: true });
+            foreach ((_, string volumeId) in pool.Trash.TakeWhile(t => t.PurgeAtMs <= draft.ClockMs).Take(MaxPurging - purging))
+            {
+                CatalogVolume volume = pool.Volumes[volumeId];
+                NamespaceId ns = volume.Key.Namespace;
+                NamespaceTrashInfo removal = new(draft.ClockMs, volume.Record.Trash.RemovedUnixMs, volume.Record.Name, []);
+                draft.SetNamespace(new NamespaceState(ns) { Removal = removal with { PurgeStartedIn = draft.NextEpoch } });
+
+                // Without its snapshots in the map, a read of one fails instead of finding its objects missing.
+                draft.Map = draft.Map with
+                {
+                    Snapshots = draft.Map.Snapshots.Remove(ns), SnapshotSchedules = draft.Map.SnapshotSchedules.Remove(ns),
+                };
+                draft.Volumes = draft.Volumes.Without(volume.Key);
+            }
+        }
+    }
+
+    /// <summary>Applies the checks of a volume's removal to all volumes of a pool, and drops its catalog.</summary>
+    public static ChangeResult RemovePool(Draft draft, Pool pool, PoolRemove command) => CatalogEditor.Run(draft, "", editor =>
+    {
+        string action = $"remove pool '{pool.Name}'";
+        PoolCatalog catalog = editor.Catalog.Pools.GetValueOrDefault(pool.Id, PoolCatalog.Empty);
+        if (!catalog.IsLoaded && !command.Force && editor.Map.VolumeFences is not null)
+        {
+            editor.GetPool(pool.Id);
+        }
+
+        editor.RequireNoClones([.. editor.Catalog.Children.Keys.Where(s => s.Volume.Pool == pool.Id)], action, exceptInPool: pool.Id);
+        CatalogVolume[] open = [.. catalog.Volumes.Values.Where(v => editor.GetUsers(v).Any())];
+        IEnumerable<string> users = open.Select(v => $"{v.Record.Name} on {CatalogView.FormatUsers([.. editor.GetUsers(v)])}");
+        VolumeRefusedException.ThrowIf(
+            open.Length == 0 || command.Force ? null
+                : $"cannot {action}: volumes are open: {CatalogView.FormatList(users, open.Length)}; close them, or use --force",
+            ErrorCode.VolumeInUse);
+        VolumeRefusedException.ThrowIf(
+            catalog.Volumes.IsEmpty || command.Confirm || command.Force ? null
+                : $"pool '{pool.Name}' contains {catalog.Names.Count} volume(s), and {catalog.Trash.Count} in the trash; "
+                    + "use --yes-i-really-mean-it to delete them permanently",
+            ErrorCode.ConfirmationRequired);
+        editor.EditCatalog(c => c.WithoutPool(pool.Id));
+        return "";
+    });
+
+    private static CatalogVolume Find(CatalogEditor editor, VolumeTarget target, VolumeAccess needed, string action)
+    {
+        PoolCatalog pool = editor.GetPool(target.Pool);
+        editor.Require(needed, target.Pool, null, action);
+        string wanted = target.Id.Length > 0 ? target.Id : target.Name;
+        CatalogVolume[] found = pool.Volumes.GetValueOrDefault(wanted) is { Record.Trash: not null } byId
+            ? [byId]
+            : [.. pool.Trash.Select(t => pool.Volumes[t.Id]).Where(v => v.Record.Name == wanted)];
+        return found switch
+        {
+            [var one] => one,
+            [] => throw new VolumeRefusedException(
+                ErrorCode.VolumeNotFound, $"volume '{wanted}' is not in the trash of pool '{editor.GetPoolName(target.Pool)}'"),
+            _ => throw new VolumeRefusedException(
+                ErrorCode.InvalidArgument,
+                $"several volumes in the trash are named '{wanted}'; "
+                    + $"specify one by its ID ({CatalogView.FormatList(found.Select(static v => v.Record.Id), found.Length)})"),
+        };
+    }
+}

@@ -1,0 +1,75 @@
+using Cairn.Maps.Commands;
+using Cairn.Maps.Volumes;
+using Cairn.Messaging;
+using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Raft;
+using Cairn.Monitor.State;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Volumes;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.Volumes;
+
+/// <summary>Handles volume commands on the leader, and serializes the calls to its <see cref="VolumeService"/>.</summary>
+internal sealed class VolumeRpcHandler(RaftNode node, Proposer proposer, StateFeed feed, VolumeDirectoryTask directories, TimeProvider time)
+{
+    private readonly Lock _gate = new();
+    private readonly VolumeService _service = new();
+
+    public IReadOnlyList<(VolumeKey Volume, string Reason)> BlockedVolumes => WithService(static service => service.GetBlockedVolumes());
+
+    public IReadOnlyList<string> CatalogProblems => directories.GetProblems();
+
+    public async Task<CommandResult> SubmitAsync(Command envelope, Sender sender, CancellationToken cancellationToken)
+    {
+        VolumeCommand command = envelope.Volume;
+        bool isQuery = VolumeService.IsQuery(command);
+        if ((isQuery && VolumeService.NeedsReadBarrier(command)) || VolumeService.CheckHistory(feed.State, command) is not null)
+        {
+            await node.ConfirmLeadershipAsync(cancellationToken);
+        }
+
+        if (VolumeService.CheckHistory(feed.State, command) is { } diverged)
+        {
+            return diverged;
+        }
+
+        if (isQuery)
+        {
+            return WithService(service => service.Answer(feed.State, sender.Entity, command, time.GetMonotonicMs()));
+        }
+
+        ChangeResult result = await proposer.ProposeAsync(new Change { Command = envelope, Sender = sender }, cancellationToken);
+        CommandResult reply = VolumeService.Complete(feed.State, command, result.ToWire());
+        if (result.Status == CommandStatus.Ok && command is { Open: null, Close: null, SnapshotCreate: null })
+        {
+            await directories.WaitUntilSavedAsync(command.Volumes.Select(static v => v.Pool), cancellationToken);
+        }
+
+        return reply;
+    }
+
+    /// <inheritdoc cref="VolumeService.RecordRejectedHeartbeat"/>
+    public void RecordRejectedHeartbeat(string entity, VolumeCommand command, string reason)
+    {
+        lock (_gate)
+        {
+            _service.RecordRejectedHeartbeat(feed.State, entity, command, reason, time.GetMonotonicMs());
+        }
+    }
+
+    /// <summary>Returns the changes that are due, and starts loading or saving the volume directories that need it.</summary>
+    public IReadOnlyList<Change> Evaluate(MonitorState state)
+    {
+        directories.Wake();
+        return WithService(service => service.Evaluate(state, time.GetMonotonicMs()));
+    }
+
+    private T WithService<T>(Func<VolumeService, T> use)
+    {
+        lock (_gate)
+        {
+            return use(_service);
+        }
+    }
+}

@@ -1,0 +1,48 @@
+using Cairn.Cli.Volumes;
+
+namespace Cairn.Cli.Tests.Volumes;
+
+public sealed class ExportFileStreamTests : IDisposable
+{
+    private readonly TestDirectory _directory = new();
+
+    public void Dispose() => _directory.Dispose();
+
+    [Fact]
+    public void An_unfinished_export_leaves_the_previous_file_and_nothing_else()
+    {
+        string path = _directory.Write("backup", "last night");
+        using (ExportFileStream output = ExportFileStream.Open(path, size: 0))
+        {
+            output.Write("half"u8);
+        }
+
+        Assert.Equal("last night", File.ReadAllText(path));
+        Assert.Equal([path], Directory.GetFiles(_directory.Path));
+    }
+
+    [Fact]
+    public void A_complete_export_replaces_the_target_of_a_link_and_keeps_it_private()
+    {
+        const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        (string path, string link) = (_directory.Write("backup", "last night"), Path.Combine(_directory.Path, "latest"));
+        File.SetUnixFileMode(path, Private);
+        File.CreateSymbolicLink(link, "backup");
+        using (ExportFileStream output = ExportFileStream.Open(link, size: 0))
+        {
+            output.Write("new"u8);
+            Assert.True(output.Commit());
+        }
+
+        Assert.Equal(("new", Private, "backup"), (File.ReadAllText(path), File.GetUnixFileMode(path), new FileInfo(link).LinkTarget));
+    }
+
+    [Fact]
+    public void A_device_is_written_directly()
+    {
+        using ExportFileStream output = ExportFileStream.Open("/dev/null", size: 4096);
+        output.Write(new byte[4096]);
+        Assert.False(output.CanSeek);
+        Assert.False(output.Commit());
+    }
+}

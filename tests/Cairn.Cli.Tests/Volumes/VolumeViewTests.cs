@@ -1,0 +1,32 @@
+using Cairn.Cli.Volumes;
+using Cairn.Cli.Volumes.Snapshots;
+using Cairn.Volumes;
+
+namespace Cairn.Cli.Tests.Volumes;
+
+public sealed class VolumeViewTests
+{
+    private static readonly VolumeInfo Db = new() { Id = "1", Name = "db", Pool = "vms", Size = 4096, ObjectSize = 4 << 20 };
+    private static readonly VolumeUser Runner = new("client.a", "host1", "cairn[1]", DateTimeOffset.UnixEpoch, 0, true, true, true);
+
+    [Theory]
+    [InlineData(VolumeOperation.None, false, "ok")]
+    [InlineData(VolumeOperation.Import, true, "unavailable: being imported")]
+    [InlineData(VolumeOperation.Import, false, "unavailable: import interrupted")]
+    [InlineData(VolumeOperation.ImportDiff, false, "unavailable: diff import interrupted")]
+    [InlineData(VolumeOperation.Restore, true, "unavailable: being restored")]
+    [InlineData(VolumeOperation.Shrink, false, "shrink interrupted")]
+    public void The_state_shows_whether_an_operation_is_running(VolumeOperation operation, bool isRunning, string expected) =>
+        Assert.Equal(
+            expected, VolumeView.GetState(Db with { Operation = operation, Users = isRunning ? [Runner] : [] }, VolumeView.OkState));
+
+    [Fact]
+    public void The_state_shows_damage_and_a_wait_that_the_map_does_not_explain()
+    {
+        Assert.Equal("damaged: no parent", VolumeView.GetState(Db with { Damage = "no parent" }, VolumeView.OkState));
+        Assert.Equal("waiting: an OSD is full", VolumeView.GetState(Db with { WaitReason = "an OSD is full" }, VolumeView.OkState));
+    }
+
+    [Fact]
+    public void Snapshot_times_have_a_zone() => Assert.Matches(@"T\d\d:\d\d:\d\d[+-]\d\d:\d\d$", SnapshotView.FormatLocalTime(1));
+}

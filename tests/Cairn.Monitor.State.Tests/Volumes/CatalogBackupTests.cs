@@ -1,0 +1,148 @@
+using Cairn.Maps;
+using Cairn.Maps.Monitors;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Rescue;
+using Cairn.Monitor.State.Volumes;
+using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
+
+namespace Cairn.Monitor.State.Tests.Volumes;
+
+/// <summary>Tests the volume directory as the backup from which rebuilt monitors load the catalog.</summary>
+public sealed class CatalogBackupTests
+{
+    private readonly CatalogWorld _world = new();
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void Incremental_changes_equal_a_full_comparison_and_the_directory_decodes_to_the_catalog(int seed)
+    {
+        Random random = new(seed);
+        RandomVolumeCommands commands = new(_world, random);
+        (PoolCatalog saved, Dictionary<string, byte[]> stored) = (_world.Catalog.Pools[Vms], []);
+        for (int i = 0; i < 1000; i++)
+        {
+            commands.Step();
+            PoolCatalog current = _world.Catalog.Pools[Vms];
+            if (random.Next(4) == 0)
+            {
+                Assert.Equal(current.GetDirectoryChanges(stored), current.GetDirectoryChanges(saved));
+                (saved, stored) = (current, _world.Save(Vms));
+                Assert.Equal(
+                    current.Volumes.Values.Select(static v => (v.Record, string.Join(' ', v.Snapshots.Values))),
+                    VolumeDirectory.Decode(Vms, stored).Select(CatalogVolume.FromWire).Select(
+                        static v => (v.Record, string.Join(' ', v.Snapshots.Values))));
+            }
+        }
+    }
+
+    [Fact]
+    public void A_directory_that_is_further_behind_than_the_journal_needs_a_full_comparison()
+    {
+        Ok(_world.Create("v"));
+        PoolCatalog saved = _world.Catalog.Pools[Vms];
+        for (ulong i = 0; i < 5000; i++)
+        {
+            Ok(_world.Update("v", new VolumeUpdate { BytesPerSecond = i }));
+        }
+
+        Assert.Null(_world.Catalog.Pools[Vms].GetDirectoryChanges(saved));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Rebuilt_monitors_load_the_changes_since_their_backup_from_the_directory(bool hasBackup)
+    {
+        Ok(_world.Create("gold/base"));
+        Ok(_world.Create("removed"));
+        MonitorState backup = hasBackup ? _world.World.State : MonitorState.Empty;
+        Ok(_world.Snapshot("gold/base", "s"));
+        Ok(_world.Clone("gold/base", "s", "web"));
+        Ok(_world.Remove("removed"));
+        Ok(_world.Snapshot("web", "s"));
+        ulong stale = Ok(_world.Open("web")).OpenedVersion;
+        Ok(_world.Begin("web", VolumeJobKind.Restore, "s", force: true));
+        Dictionary<string, byte[]>[] directories = [_world.Save(Vms), _world.Save(Gold)];
+        VolumeRecord web = _world["web"].Record;
+
+        Recover(backup);
+        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.RemoveSnapshot("gold/base", "s"));
+        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Create("web"));
+        _world.Load(directories);
+
+        Assert.Equal(web, _world["web"].Record);
+        ResultAssert.Is(ErrorCode.VolumeHasClones, _world.RemoveSnapshot("gold/base", "s"), "vms/web");
+        ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.Acquire(_world["web"].Key, Caller.Admin, stale));
+        _world.Advance(60);
+        Ok(_world.Run("removed", new() { Undelete = new VolumeUndelete() }));
+    }
+
+    [Fact]
+    public void A_surviving_monitor_keeps_its_catalog_if_the_directory_is_older()
+    {
+        Ok(_world.Create("old"));
+        Dictionary<string, byte[]> directory = _world.Save(Vms);
+        Ok(_world.Create("new"));
+        Recover(_world.World.State);
+        _world.Load(directory);
+        Assert.Equal(["new", "old"], _world.Catalog.Pools[Vms].Names.Keys);
+    }
+
+    /// <summary>Its handle has a version that the rebuilt monitors never saw.</summary>
+    [Fact]
+    public void A_handle_from_before_the_loss_of_the_monitors_is_invalidated_by_a_later_restore()
+    {
+        Ok(_world.Create("v"));
+        Ok(_world.Snapshot("v", "s"));
+        Dictionary<string, byte[]> directory = _world.Save(Vms);
+        Assert.All(Enumerable.Range(0, 20), i => Ok(_world.Update("v", new VolumeUpdate { BytesPerSecond = (ulong)i })));
+        ulong opened = Ok(_world.Open("v")).OpenedVersion;
+        Recover(MonitorState.Empty);
+        _world.Load(directory);
+
+        Ok(_world.Begin("v", VolumeJobKind.Restore, "s"));
+        ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.Acquire(_world["v"].Key, new Caller(9, "host9"), opened));
+    }
+
+    [Fact]
+    public void The_map_overrides_a_directory_that_missed_a_purge_or_a_volume()
+    {
+        Ok(_world.Create("purged"));
+        Dictionary<string, byte[]> directory = _world.Save(Vms);
+        Ok(_world.Remove("purged", retentionMs: 0));
+        Ok(_world.Create("unsaved"));
+        Ok(_world.Snapshot("unsaved", "s"));
+        VolumeKey unsaved = _world["unsaved"].Key;
+        Recover(MonitorState.Empty);
+        _world.Load(directory);
+
+        Assert.Equal([unsaved.Id], _world.Catalog.Pools[Vms].Volumes.Keys);
+        Assert.Single(_world.GetSnapshotIds(_world.Catalog.Find(unsaved)!));
+        ErrorAssert.Mentions(_world.GetHealth("VOLUME_DAMAGED"), unsaved.Id);
+    }
+
+    /// <summary>Cluster time lags behind the wall clock by every period in which no monitor was running.</summary>
+    [Fact]
+    public void Rebuilt_monitors_do_not_purge_the_trash_early()
+    {
+        _world.World.WallAheadMs = 100L * 86_400_000;
+        Ok(_world.Create("v"));
+        Ok(_world.Remove("v"));
+        Dictionary<string, byte[]> directory = _world.Save(Vms);
+        Recover(MonitorState.Empty);
+        _world.Load(directory);
+        _world.Advance(60);
+        Ok(_world.Run("v", new() { Undelete = new VolumeUndelete() }));
+    }
+
+    private void Recover(MonitorState saved)
+    {
+        RecoveredMaps maps = new("osd.0", [OsdMap.Decode(_world.World.Map.Encode())]);
+        MonitorRecoveryPlan plan = MonitorRecoveryPlan.Create(saved, maps, [])!;
+        MonitorState recovered = plan.BuildState(new MonitorEntry("b", "10.0.0.2:3300", "10.0.0.2:3301"));
+        _world.World.State = recovered with { Osds = _world.World.State.Osds }; // The OSDs report their feature levels again.
+        _world.World.NowMs = _world.World.State.ClockMs;
+    }
+}

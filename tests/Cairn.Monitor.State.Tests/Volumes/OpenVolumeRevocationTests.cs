@@ -1,0 +1,32 @@
+using Cairn.Maps.Commands;
+using Cairn.Maps.Wire;
+using Cairn.Monitor.State.Applying;
+using Google.Protobuf;
+
+namespace Cairn.Monitor.State.Tests.Volumes;
+
+public sealed class OpenVolumeRevocationTests
+{
+    [Fact]
+    public void Revoking_a_client_that_has_volumes_open_requires_confirmation()
+    {
+        CatalogWorld world = new();
+        Caller host = world.AddClient("host1", "profile volumes pool=vms");
+        ChangeResult Revoke(bool confirm) =>
+            world.World.Command(new Command { AuthRevoke = new() { Entity = host.Entity, Confirm = confirm } });
+        ChangeResult CreateToken(bool keepsOld)
+        {
+            JoinTokenEntry token = new() { TokenHash = ByteString.CopyFrom(new byte[32]), Entity = host.Entity, KeepExisting = keepsOld };
+            return world.World.Command(new Command { AuthCreateToken = new() { Token = token, DurationMs = 1000 } });
+        }
+
+        CatalogWorld.Ok(Revoke(confirm: false));
+        CatalogWorld.Ok(world.Create("db"));
+        CatalogWorld.Ok(world.Open("db", host, writable: false));
+        Assert.All(
+            [Revoke(confirm: false), CreateToken(keepsOld: false)],
+            static refusal => ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "vms/db on host1"));
+        CatalogWorld.Ok(CreateToken(keepsOld: true));
+        CatalogWorld.Ok(Revoke(confirm: true));
+    }
+}

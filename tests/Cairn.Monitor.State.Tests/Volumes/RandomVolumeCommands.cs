@@ -1,0 +1,64 @@
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Volumes;
+
+namespace Cairn.Monitor.State.Tests.Volumes;
+
+/// <summary>Sends volume commands that are plausible enough to succeed often, from several processes that may die at any time.</summary>
+internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
+{
+    private static readonly string[] Paths = ["a", "b", "c", "gold/a", "gold/b"];
+    private static readonly string[] Snapshots = ["s", "t", "u"];
+
+    public void Step()
+    {
+        (string path, string snapshot, bool force) = (Pick(Paths), Pick(Snapshots), random.Next(2) == 0);
+        int process = random.Next(1, 4);
+        Caller by = new((ulong)process, $"host{process}");
+        VolumeUpdate label = new() { StrictLock = force, Labels = { new Maps.Wire.Option { Name = snapshot, Value = force ? "x" : "" } } };
+        _ = random.Next(24) switch
+        {
+            0 or 1 => world.Create(path, by),
+            2 or 3 => world.Clone(Pick(Paths), snapshot, path, by),
+            4 or 5 or 6 => world.Snapshot(path, snapshot, by),
+            7 => world.RemoveSnapshot(path, snapshot, by),
+            8 => world.Update(path, new VolumeUpdate { Name = Pick(Paths[..3]) }, by),
+            9 => world.Update(path, force ? new VolumeUpdate { Size = CatalogWorld.Size * (ulong)random.Next(1, 9) } : label, by),
+            10 => world.Open(path, by, writable: force, random.Next(3) == 0 ? snapshot : ""),
+            11 => world.Remove(path, by, force, retentionMs: (ulong)random.Next(3) * 30_000),
+            12 => world.Run(path, force ? new() { Undelete = new VolumeUndelete() } : new() { Purge = new VolumePurge() }, by),
+            13 or 14 => world.Begin(path, (VolumeJobKind)random.Next(2, 6), snapshot, by, force),
+            15 => world.Run(path, new() { Create = new() { Size = CatalogWorld.Size, Import = new() { NewSnapshot = snapshot } } }, by),
+            16 => world.Schedule(path, force ? "10s=2" : null, by),
+            17 => world.Run(path, new() { BreakLock = new VolumeBreakLock { Host = force ? "host1" : "" } }, by),
+            18 => world.Run(path, force ? new() { SnapshotCreate = new() } : new() { MarkDiffBase = new(), Snapshot = snapshot }, by),
+            19 => AdvanceTime(),
+            _ => UseHandle(),
+        };
+    }
+
+    private object AdvanceTime()
+    {
+        world.Advance(random.Next(1, 9));
+        return this;
+    }
+
+    private object UseHandle()
+    {
+        CatalogVolume[] open =
+            [.. world.Catalog.Pools.Values.SelectMany(static p => p.Volumes.Values).Where(static v => v.LiveHandles.Any())];
+        if (open.Length == 0)
+        {
+            return this;
+        }
+
+        CatalogVolume volume = Pick(open);
+        VolumeHandle handle = Pick([.. volume.LiveHandles]);
+        Caller owner = new(handle.Client.Id, handle.Client.Host);
+        VolumeTarget target = new() { Pool = volume.Pool, Id = volume.Record.Id };
+        return handle.RunsJob && volume.Record.Job is not null ? world.Finish(volume)
+            : handle.Writable && random.Next(2) == 0 ? world.Acquire(volume.Key, owner, handle.OpenedVersion)
+            : world.Run(new() { Volumes = { target }, Handle = handle.Number, Close = new VolumeClose() }, owner);
+    }
+
+    private T Pick<T>(T[] items) => items[random.Next(items.Length)];
+}

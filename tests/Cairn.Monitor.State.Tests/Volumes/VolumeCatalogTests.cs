@@ -1,0 +1,352 @@
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Volumes;
+using Cairn.Monitor.State.Wire;
+using Google.Protobuf;
+using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
+
+namespace Cairn.Monitor.State.Tests.Volumes;
+
+public sealed class VolumeCatalogTests
+{
+    private static readonly Caller Guest = new(2, "host2");
+
+    private readonly CatalogWorld _world = new();
+
+    public VolumeCatalogTests() => Ok(_world.Create("v"));
+
+    [Fact]
+    public void A_hundred_thousand_volumes_do_not_change_the_map()
+    {
+        OsdMap before = _world.World.Map;
+        VolumeCommand create = new() { Client = new VolumeClientInfo { Id = 1 }, Create = new VolumeCreate { Size = Size } };
+        foreach (int[] batch in Enumerable.Range(0, 100_000).Chunk(500))
+        {
+            _world.World.Apply(
+            [
+                .. batch.Select(
+                    i => _world.World.Change(new Command { Volume = new VolumeCommand(create) { Volumes = { GetTarget($"v{i}") } } })),
+            ]);
+        }
+
+        Ok(_world.Open("v99999"));
+        Assert.Equal(before.Encode(), _world.World.Map.Encode());
+        HashSet<string> listed = [];
+        for (VolumeReply? page = null; page is not { NextId.Length: 0 }; listed.UnionWith(page.Volumes.Select(static v => v.Record.Name)))
+        {
+            page = Ok(_world.Run("", new() { List = new VolumeList { AfterId = page?.NextId ?? "" } }));
+        }
+
+        Assert.Equal(100_001, listed.Count);
+    }
+
+    [Fact]
+    public void A_pool_cannot_be_removed_while_clones_in_another_pool_depend_on_it_even_by_force()
+    {
+        Ok(_world.Create("gold/base"));
+        Ok(_world.Snapshot("gold/base", "s"));
+        Ok(_world.Clone("gold/base", "s", "gold/inner"));
+        Ok(_world.Clone("gold/base", "s", "web"));
+        Ok(_world.Snapshot("web", "old"));
+        ResultAssert.Is(ErrorCode.VolumeHasClones, _world.RemovePool("gold", force: true), "vms/web");
+
+        Ok(_world.Begin("web", VolumeJobKind.Flatten));
+        Ok(_world.Finish(_world["web"]));
+        ResultAssert.Is(ErrorCode.VolumeHasClones, _world.RemovePool("gold"), "vms/web", "older snapshots");
+
+        Ok(_world.RemoveSnapshot("web", "old"));
+        Ok(_world.RemovePool("gold"));
+        Assert.Empty(_world.Catalog.Children);
+    }
+
+    [Fact]
+    public void A_pool_with_an_open_volume_is_removed_only_by_force()
+    {
+        Ok(_world.Open("v", Guest, writable: false));
+        ResultAssert.Is(ErrorCode.VolumeInUse, _world.RemovePool("vms"), "host2");
+        Ok(_world.RemovePool("vms", force: true));
+        Assert.Empty(_world.Catalog.Sessions);
+    }
+
+    [Fact]
+    public void A_handle_stays_while_heartbeats_arrive_and_expires_without_them()
+    {
+        Ok(_world.Open("v", Guest));
+        VolumeHandle handle = Assert.Single(_world["v"].Handles);
+        for (int i = 0; i < 3; i++)
+        {
+            _world.Advance(30);
+            Assert.Empty(SendHeartbeat(handle).Handles);
+        }
+
+        _world.Advance(40);
+        ResultAssert.Is(ErrorCode.VolumeInUse, _world.Remove("v"), "host2");
+        _world.Advance(1);
+        Assert.True(Assert.Single(SendHeartbeat(handle).Handles).Unregistered);
+        Ok(_world.Remove("v"));
+    }
+
+    /// <summary>Clients could not reach it either, so their silence proves nothing.</summary>
+    [Fact]
+    public void A_leader_that_was_suspended_expires_no_handle()
+    {
+        Ok(_world.Open("v", Guest));
+        _world.Advance(1);
+        _world.World.NowMs += 3_600_000;
+        _world.Advance(2);
+        Assert.Single(_world["v"].LiveHandles);
+    }
+
+    [Fact]
+    public void A_process_whose_key_was_revoked_keeps_its_handle_and_health_reports_the_reason()
+    {
+        Ok(_world.Open("v", Guest));
+        VolumeHandle handle = Assert.Single(_world["v"].Handles);
+        for (int i = 0; i < 3; i++)
+        {
+            _world.Advance(30);
+            _world.Service.RecordRejectedHeartbeat(
+                _world.World.State, Guest.Entity, new VolumeCommand { Client = handle.Client }, "its key was revoked", _world.World.NowMs);
+        }
+
+        ErrorAssert.Mentions(_world.GetHealth("VOLUME_IO_BLOCKED"), "vms/v", Guest.Entity, "its key was revoked");
+        Assert.Empty(SendHeartbeat(handle).Handles);
+        Assert.Equal("", _world.GetHealth("VOLUME_IO_BLOCKED"));
+    }
+
+    [Fact]
+    public void The_snapshot_of_a_process_that_died_before_naming_it_is_never_listed_and_disappears()
+    {
+        Ok(_world.Run("v", new() { SnapshotCreate = new VolumeSnapshotCreate { Name = "s" } }, Guest));
+        Assert.Empty(Ok(_world.Run("v", new() { Describe = new VolumeDescribe { Snapshots = true } })).Volumes[0].Snapshots);
+        _world.Advance(42);
+        Assert.Empty(_world.World.Map.Snapshots);
+    }
+
+    [Fact]
+    public void An_interrupted_restore_suspends_the_schedule_and_is_reported()
+    {
+        Ok(_world.Snapshot("v", "s"));
+        Ok(_world.Schedule("v", "10s=3"));
+        _world.Advance(40);
+        Ok(_world.Begin("v", VolumeJobKind.Restore, "s"));
+        ulong[] before = _world.GetSnapshotIds(_world["v"]);
+        Assert.Equal((5, ""), (before.Length, _world.GetHealth("VOLUME_OPERATION_INTERRUPTED")));
+
+        _world.Advance(60);
+        Assert.Equal(before, _world.GetSnapshotIds(_world["v"]));
+        ErrorAssert.Mentions(_world.GetHealth("VOLUME_OPERATION_INTERRUPTED"), "cairn volume restore vms/v@s");
+        ResultAssert.Is(ErrorCode.VolumeRestoring, _world.RemoveSnapshot("v", "s"));
+
+        Ok(_world.Begin("v", VolumeJobKind.Restore, "s"));
+        Ok(_world.Finish(_world["v"]));
+        _world.Advance(1);
+        Assert.True(_world.GetSnapshotIds(_world["v"])[^1] > before[^1]);
+    }
+
+    [Fact]
+    public void A_schedule_that_is_stopped_and_resumed_expires_its_earlier_snapshots_and_says_how_many()
+    {
+        Ok(_world.Schedule("v", "10s=4"));
+        _world.Advance(50);
+        Ok(_world.Schedule("v", null));
+        _world.Advance(20);
+        Assert.Equal(4, _world.GetSnapshotIds(_world["v"]).Length);
+
+        uint expired = Ok(_world.Schedule("v", "10s=1")).Expired;
+        _world.Advance(1);
+        Assert.Single(_world.GetSnapshotIds(_world["v"]));
+        Assert.Equal(4u, expired);
+    }
+
+    [Fact]
+    public void A_scheduled_snapshot_is_kept_only_while_a_clone_or_the_next_incremental_export_needs_it()
+    {
+        Ok(_world.Schedule("v", "10s=1"));
+        _world.Advance(1);
+        ulong cloned = _world.GetSnapshotIds(_world["v"])[^1];
+        Ok(_world.Clone("v", $"{cloned}", "c"));
+        _world.Advance(10);
+        ulong exported = _world.GetSnapshotIds(_world["v"])[^1];
+        Ok(_world.Run("v", new() { Snapshot = $"{exported}", MarkDiffBase = new VolumeMarkDiffBase() }));
+        _world.Advance(30);
+        Assert.Equal([cloned, exported], _world.GetSnapshotIds(_world["v"])[..^1]);
+
+        ulong next = _world.GetSnapshotIds(_world["v"])[^1];
+        Ok(_world.Run("v", new() { Snapshot = $"{next}", MarkDiffBase = new VolumeMarkDiffBase { Previous = exported } }));
+        Ok(_world.Remove("c", retentionMs: 0));
+        _world.Advance(30);
+        Assert.Equal([next], _world.GetSnapshotIds(_world["v"])[..^1]);
+    }
+
+    [Fact]
+    public void The_trash_is_purged_by_the_cluster_clock_and_takes_no_space_in_the_map_until_then()
+    {
+        VolumeKey key = _world["v"].Key;
+        Ok(_world.Remove("v", retentionMs: 10_000));
+        _world.World.WallAheadMs = 1000L * 86_400_000;
+        _world.Advance(9);
+        Assert.Empty(_world.World.Map.Namespaces);
+
+        _world.Advance(1);
+        Assert.True(_world.World.Map.IsNamespacePurging(Vms, key.Namespace.Name));
+        ResultAssert.Is(ErrorCode.VolumeNotFound, _world.Run("v", new() { Undelete = new VolumeUndelete() }));
+    }
+
+    [Fact]
+    public void A_client_cannot_add_state_to_the_map_for_a_volume_that_does_not_exist()
+    {
+        VolumeKey absent = new(Vms, new string('a', 32));
+        NamespaceName name = new() { Pool = Vms, Namespace = absent.Namespace.Name };
+        OsdMap before = _world.World.Map;
+        ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.Acquire(absent, Guest, openedVersion: null));
+        ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.Acquire(absent, Guest, ulong.MaxValue));
+        Command[] legacy =
+        [
+            new() { SnapshotCreate = new SnapshotCreate { Namespaces = { new NamespaceName { Pool = Vms, Namespace = "plain" }, name } } },
+            new() { SnapshotScheduleSet = new SnapshotScheduleSet { Namespace = name } },
+            new() { NamespaceTrash = new NamespaceTrash { Pool = Vms, Namespace = name.Namespace, SeenEpoch = before.Epoch.Value } },
+        ];
+        Assert.All(legacy, command => ResultAssert.Is(ErrorCode.UpgradeRequired, _world.World.Command(command)));
+        Assert.Equal(before.Epoch, _world.World.Map.Epoch);
+    }
+
+    [Fact]
+    public void A_pool_that_has_used_up_its_share_of_the_map_does_not_affect_locks_or_other_pools()
+    {
+        Ok(_world.Create("gold/base"));
+        OsdMap map = _world.World.Map;
+        SnapshotSet one = SnapshotSet.Empty.With(new Snapshot(1, 0));
+        var filler = Enumerable.Range(0, 33_000).Select(i => KeyValuePair.Create(new NamespaceId(Vms, $"{i,256}"), one));
+        _world.World.State = _world.World.State with { Map = map with { Snapshots = map.Snapshots.AddRange(filler), NewestSnapshot = 1 } };
+
+        ResultAssert.Is(ErrorCode.LimitExceeded, _world.Snapshot("v", "s"));
+        ResultAssert.Is(ErrorCode.LimitExceeded, _world.Schedule("v", "hourly=1"));
+        ErrorAssert.Mentions(_world.GetHealth("POOL_NEAR_MAP_LIMIT"), "'vms'");
+        Ok(_world.Snapshot("gold/base", "s"));
+        Ok(_world.Acquire(_world["v"].Key, Guest, Ok(_world.Open("v", Guest)).OpenedVersion));
+    }
+
+    [Fact]
+    public void Monitors_that_lack_the_map_of_a_client_refuse_its_commands()
+    {
+        MonitorState backup = _world.World.State;
+        Ok(_world.Remove("v"));
+        VolumeCommand command = new() { KnownEpoch = _world.World.Map.Epoch.Value, KnownDigest = _world.World.Map.Digest };
+        Assert.Null(VolumeService.CheckHistory(_world.World.State, command));
+        Assert.Equal(ErrorCode.HistoryDiverged, VolumeService.CheckHistory(backup, command)?.Code);
+
+        _world.World.State = backup;
+        Ok(_world.Snapshot("v", "s"));
+        Assert.Equal(ErrorCode.HistoryDiverged, VolumeService.CheckHistory(_world.World.State, command)?.Code);
+    }
+
+    /// <summary>Forgetting the previous servers readmits their clients, which may not know what was written since.</summary>
+    [Fact]
+    public void Breaking_the_lock_fences_the_writer_or_else_forgets_the_previous_servers()
+    {
+        NamespaceId id = _world["v"].Key.Namespace;
+        Ok(_world.World.Command(
+            TakeoverProtocol.CreateAcquireCommand(id, _world.World.Map.Epoch, "client.b", 7, "b", false, "there", false)));
+        Ok(_world.Run("v", new() { BreakLock = new VolumeBreakLock() }));
+        Assert.Empty(_world.World.Map.Namespaces[id].Writers);
+        Assert.True(_world.World.Map.Namespaces[id].WasTakenOverFrom("there"));
+
+        Ok(_world.Run("v", new() { BreakLock = new VolumeBreakLock() }));
+        Assert.Empty(_world.World.Map.Namespaces);
+    }
+
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public void A_client_cannot_resume_on_another_volume_that_has_taken_the_name(bool isRemoved, bool isLockBroken)
+    {
+        Ok(Serve(process: 10));
+        Ok(isRemoved ? _world.Remove("v", force: true) : _world.Update("v", new VolumeUpdate { Name = "old" }));
+        Ok(_world.Create("v"));
+
+        ResultAssert.Is(ErrorCode.VolumeInvalidated, Serve(process: 11));
+        Ok(Serve(process: 20, endpoint: "elsewhere"));
+        Ok(isLockBroken ? _world.Run("v", new() { BreakLock = new VolumeBreakLock() }) : Serve(process: 11, isResuming: false));
+        Ok(Serve(process: 12));
+    }
+
+    [Fact]
+    public void A_client_whose_lock_was_broken_cannot_resume_after_a_restore()
+    {
+        Ok(_world.Snapshot("v", "s"));
+        Ok(_world.Acquire(_world["v"].Key, new Caller(10, "host"), Ok(Serve(process: 10)).OpenedVersion));
+        Ok(_world.Run("v", new() { BreakLock = new VolumeBreakLock() }));
+        Ok(_world.Begin("v", VolumeJobKind.Restore, "s"));
+        Ok(_world.Finish(_world["v"]));
+
+        ResultAssert.Is(ErrorCode.VolumeInvalidated, Serve(process: 11));
+    }
+
+    [Fact]
+    public void A_restore_does_not_start_in_a_pool_that_has_reached_its_quota()
+    {
+        Ok(_world.Snapshot("v", "s"));
+        _world.World.Apply(new Change { PoolFull = new PoolFull { Pool = Vms, Full = true } });
+
+        ResultAssert.Is(ErrorCode.QuotaExceeded, _world.Begin("v", VolumeJobKind.Restore, "s"));
+    }
+
+    [Fact]
+    public void The_cluster_log_names_the_volume_and_the_rules_of_its_schedule()
+    {
+        Ok(_world.Schedule("v", "hourly=24"));
+        Command command = _world.World.Log[^1].Changes[0].Command.Clone();
+        command.Volume.Volumes[0] = new VolumeTarget { Pool = Vms, Id = _world["v"].Record.Id };
+        Assert.Equal("volume snapshot schedule vms/v hourly=24", VolumeCommandFormatter.Format(command, _world.World.State));
+    }
+
+    /// <summary>The indexes are not stored, so a monitor that starts from a Raft snapshot must rebuild the same ones.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void A_monitor_that_restarts_from_a_snapshot_before_each_command_reaches_the_same_state(int seed)
+    {
+        RandomVolumeCommands commands = new(_world, new Random(seed));
+        for (int i = 0; i < 300; i++)
+        {
+            MonitorState follower = MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.World.State));
+            Assert.Equal(_world.Catalog.Children.Keys, follower.Volumes.Children.Keys);
+            Assert.Equal(_world.Catalog.Sessions.Keys, follower.Volumes.Sessions.Keys);
+            Assert.Equal(_world.Catalog.HandleCounts, follower.Volumes.HandleCounts);
+            _world.World.Log.Clear();
+            commands.Step();
+            follower = _world.World.Log.Aggregate(follower, static (state, entry) => state.Apply(LogEntry.Parser.ParseFrom(
+                entry.ToByteArray())).State);
+
+            Assert.True(
+                MonitorStateCodec.Encode(_world.World.State).AsSpan().SequenceEqual(MonitorStateCodec.Encode(follower)), $"step {i}");
+            Assert.Equal("", _world.GetHealth("VOLUME_DAMAGED"));
+        }
+    }
+
+    private VolumeReply SendHeartbeat(VolumeHandle handle)
+    {
+        VolumeRecord record = _world["v"].Record;
+        HandleReport report = new()
+        {
+            Number = handle.Number,
+            Volume = new VolumeTarget { Pool = Vms, Id = record.Id },
+            OpenedVersion = handle.OpenedVersion,
+            KnownVersion = record.Version,
+        };
+        return Ok(_world.Run(new() { Heartbeat = new VolumeHeartbeat { Handles = { report } } }, Guest));
+    }
+
+    private ChangeResult Serve(ulong process, string endpoint = "here", bool isResuming = true) => _world.Run(
+        "v",
+        new() { Open = new VolumeOpen { Writable = true, Endpoint = endpoint, Resuming = isResuming, ExportName = "vms/v" } },
+        new Caller(process, "host"));
+}

@@ -1,0 +1,179 @@
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Nbd.Serving;
+using Cairn.Volumes;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Cairn.Nbd.Tests.Serving;
+
+/// <summary>The volume "data/c" is a clone of "data/v@s", which is filled with sevens.</summary>
+public sealed class ExportManagerTests : IAsyncLifetime
+{
+    private const int Size = 128 << 10;
+
+    private readonly VolumeTestContext _world = new();
+    private ExportManager _exports = null!;
+
+    private VolumePool Pool => _world.Pool;
+
+    public async ValueTask InitializeAsync()
+    {
+        await using Volume volume = await _world.CreateAsync(Size);
+        await volume.WriteAsync(0, Enumerable.Repeat((byte)7, Size).ToArray());
+        await Pool.Snapshots.CreateAsync("v", "s");
+        await Pool.Clones.CreateAsync("v", "s", "c");
+        _exports = StartServer();
+    }
+
+    public ValueTask DisposeAsync() => _world.DisposeAsync();
+
+    [Fact]
+    public async Task A_new_client_sees_a_restore_although_an_idle_one_has_the_volume_open()
+    {
+        await Pool.Snapshots.CreateAsync("c", "s");
+        await Pool.Clones.FlattenAsync("c");
+        Export idle = await OpenAsync("data/c");
+        await Assert.ThrowsAsync<VolumeException>(() => Pool.Snapshots.RestoreAsync("c", "s"));
+        await Pool.Snapshots.RestoreAsync("c", "s", force: true);
+
+        Export fresh = await OpenAsync("data/c");
+        Assert.Equal(7, await ReadLastByteAsync(fresh));
+        await fresh.Volume.WriteAsync(0, new byte[1]);
+        ErrorAssert.Is(ErrorCode.VolumeInvalidated, await Assert.ThrowsAsync<VolumeException>(() => ReadLastByteAsync(idle)));
+    }
+
+    [Fact]
+    public async Task A_new_client_sees_neither_an_old_size_nor_what_was_cut_off()
+    {
+        await OpenAsync("data/c");
+        await Pool.ResizeAsync("c", 2 * Size);
+        Assert.Equal(2 * Size, (await OpenAsync("data/c")).Info.Size);
+
+        await Pool.ResizeAsync("c", Size / 2, allowShrink: true, force: true);
+        await Pool.ResizeAsync("c", Size);
+        Assert.Equal(0, await ReadLastByteAsync(await OpenAsync("data/c")));
+    }
+
+    [Fact]
+    public async Task A_new_client_does_not_see_the_parent_of_a_flattened_clone()
+    {
+        await OpenAsync("data/c");
+        await Pool.Clones.FlattenAsync("c");
+        await using Volume other = await Pool.OpenAsync("c");
+        await other.WriteZeroesAsync(0, Size);
+        Assert.Equal(0, await ReadLastByteAsync(await OpenAsync("data/c")));
+    }
+
+    [Fact]
+    public async Task A_new_client_gets_the_snapshot_that_has_the_name_now()
+    {
+        await Pool.Snapshots.CreateAsync("v", "backup");
+        await OpenAsync("data/v@backup");
+        await Pool.Snapshots.RemoveAsync("v", ["backup"], force: true);
+        await using Volume volume = await Pool.OpenAsync("v");
+        await volume.WriteAsync(Size - 1, new byte[] { 8 });
+        await Pool.Snapshots.CreateAsync("v", "backup");
+        Assert.Equal(8, await ReadLastByteAsync(await OpenAsync("data/v@backup")));
+    }
+
+    /// <summary>The command ID becomes the volume ID, so a client can choose one that exists in another pool.</summary>
+    [Fact]
+    public async Task Volumes_of_different_pools_with_the_same_ID_are_different_exports()
+    {
+        VolumeInfo victim = await Pool.GetAsync("v");
+        for (int i = 0; i < Monitor.State.CommandResultCache.MaxCommands; i++)
+        {
+            _world.Execute(new Command { ChangeFlags = new ChangeFlags() });
+        }
+
+        Maps.Volumes.VolumeCommand create = new()
+        {
+            Volumes = { new Maps.Volumes.VolumeTarget { Pool = 2, Name = "twin" } },
+            Client = new() { Id = 1 },
+            Create = new() { Size = Size },
+        };
+        _world.Execute(new Command { Id = Google.Protobuf.ByteString.CopyFrom(Convert.FromHexString(victim.Id)), Volume = create });
+
+        Assert.Equal(7, await ReadLastByteAsync(await OpenAsync("data/v")));
+        Export twin = await OpenAsync("other/twin");
+        Assert.Equal((victim.Id, 0), (twin.Volume.Info.Id, await ReadLastByteAsync(twin)));
+    }
+
+    [Fact]
+    public async Task A_client_that_may_reconnect_counts_as_a_user_across_a_restart_of_the_server()
+    {
+        await _exports.CloseAsync(await OpenAsync("data/c"), mayReconnect: true);
+        ErrorAssert.Is(ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeException>(() => Pool.RemoveAsync("c")));
+
+        _exports = StartServer();
+        Export resumed = await OpenAsync("data/c", isNewClient: false);
+        Assert.Single((await Pool.GetAsync("c")).Users);
+        await _exports.CloseAsync(resumed);
+        await Pool.RemoveAsync("c");
+    }
+
+    [Fact]
+    public async Task After_a_forced_restore_the_next_server_refuses_a_client_that_may_be_reconnecting()
+    {
+        await OpenAsync("data/v");
+        await Pool.Snapshots.RestoreAsync("v", "s", force: true);
+
+        _exports = StartServer();
+        VolumeException error = await Assert.ThrowsAsync<VolumeException>(() => OpenAsync("data/v", isNewClient: false));
+        ErrorAssert.Is(ErrorCode.VolumeInvalidated, error, "restart this client");
+        await OpenAsync("data/v");
+    }
+
+    [Fact]
+    public async Task A_client_needs_access_to_the_ancestors_of_a_clone_for_as_long_as_it_reads_them()
+    {
+        await Pool.Clones.CreateAsync(
+            "c", (await Pool.Snapshots.CreateAsync("c")).Label, "loot", await VolumePool.OpenAsync(_world.Client, "other"));
+        const string Partial = "profile volumes pool=other, profile volumes-read-only pool=data volume=c";
+        ClientPermissions caller = AddCaller(Partial + ", profile volumes-read-only pool=data volume=v");
+        Export export = await OpenAsync("other/loot", caller);
+        Assert.Equal(7, await ReadLastByteAsync(export));
+
+        _world.Execute(new Command { AuthCaps = new AuthCaps { Entity = caller.Entity, Caps = new Capabilities { Osd = Partial } } });
+        Assert.False(_exports.IsAuthorized(export.Volume, caller));
+        await Assert.ThrowsAsync<ExportException>(() => OpenAsync("other/loot", caller));
+    }
+
+    [Theory]
+    [InlineData("profile volumes pool=other")]
+    [InlineData("profile volumes pool=data volume=c")]
+    public async Task A_client_without_access_does_not_learn_what_exists(string profile)
+    {
+        ClientPermissions caller = AddCaller(profile);
+        HashSet<string> answers = [];
+        foreach (string name in new[] { "data/v", "data/absent", "data/v@s", "data/v@absent", "absent/v" })
+        {
+            ExportException error =
+                await Assert.ThrowsAsync<ExportException>(() => _exports.GetExportInfoAsync(name, caller, false, default));
+            answers.Add($"{error.Reply}: {error.Message.Replace(name, "", StringComparison.Ordinal)}");
+        }
+
+        Assert.Single(answers);
+        Assert.DoesNotContain("data/v", await _exports.ListAsync(caller, default));
+    }
+
+    private static async Task<int> ReadLastByteAsync(Export export)
+    {
+        byte[] last = [0xff];
+        await export.Volume.ReadAsync(export.Volume.Size - 1, last).AsTask().WaitAsync(Hang.Limit);
+        return last[0];
+    }
+
+    private ExportManager StartServer() =>
+        new(_world.AddClient(), [], isReadOnly: false, isShared: false, "here", new LocalWriterRegistry(), NullLogger.Instance);
+
+    private Task<Export> OpenAsync(string name, ClientPermissions? caller = null, bool isNewClient = true) =>
+        _exports.OpenAsync(name, caller, () => isNewClient, default).WaitAsync(Hang.Limit);
+
+    private ClientPermissions AddCaller(string osdCaps)
+    {
+        AuthAdd add = new() { Entity = "client.host1", Caps = new Capabilities { Osd = osdCaps } };
+        Assert.Equal(CommandStatus.Ok, _world.Execute(new Command { AuthAdd = add }).Status);
+        return new ClientPermissions(add.Entity);
+    }
+}

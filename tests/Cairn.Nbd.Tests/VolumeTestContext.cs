@@ -1,0 +1,196 @@
+using Cairn.Client;
+using Cairn.Client.Objecter;
+using Cairn.Client.Tests.Fakes;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Messaging.Wire;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Tests;
+using Cairn.Monitor.State.Volumes;
+using Cairn.Objects.Operations;
+using Cairn.Security;
+using Cairn.Volumes;
+using Cairn.Volumes.Catalog;
+using Grpc.Core;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Nbd.Tests;
+
+/// <summary>
+/// Real volumes on real threads, which the server needs and the simulator does not allow. The monitors' state machine is real, and maps
+/// arrive at once. Objects are in memory and are not fenced, and no handle expires: Cairn.Volumes.Tests covers that.
+/// </summary>
+internal sealed class VolumeTestContext : IAsyncDisposable
+{
+    public const long PoolId = 1;
+
+    public static readonly TimeSpan Limit = Hang.Limit;
+
+    private readonly Lock _lock = new();
+    private readonly World _monitors = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+    private readonly VolumeService _service = new();
+    private readonly List<IMapSink> _subscribers = [];
+    private readonly List<CairnClient> _clients = [];
+    private int _requests;
+
+    public VolumeTestContext()
+    {
+        _monitors.CreatePool("data");
+        _monitors.CreatePool("other");
+        Client = AddClient();
+    }
+
+    public CairnClient Client { get; }
+
+    /// <summary>The pool "data", once <see cref="CreateAsync"/> has been called.</summary>
+    public VolumePool Pool { get; private set; } = null!;
+
+    public FakeObjects Objects { get; } = new();
+
+    /// <summary>Selects the requests that the OSDs never answer.</summary>
+    public Func<OsdOp, bool> IsIgnored { get; set; } = static _ => false;
+
+    /// <summary>The number of requests received by all OSDs.</summary>
+    public int Requests => Volatile.Read(ref _requests);
+
+    /// <summary>Creates and opens the volume "data/v".</summary>
+    public async Task<Volume> CreateAsync(long size)
+    {
+        Pool = await VolumePool.OpenAsync(Client, "data").WaitAsync(Limit);
+        await Pool.CreateAsync("v", size, objectSize: 64 << 10).WaitAsync(Limit);
+        return await Pool.OpenAsync("v").WaitAsync(Limit);
+    }
+
+    /// <summary>Starts a client that stands for another process.</summary>
+    public CairnClient AddClient()
+    {
+        string limit = $"{Limit.TotalSeconds}s";
+        CairnConfig config = CairnConfig.Load(
+            null, ClientCaps.Administrator,
+            [new("fsid", $"{World.Fsid}"), new("mon_host", "mon:3300"), new("client_mount_timeout", limit)]);
+        _clients.Add(new CairnClient(new CairnClientOptions(config) { Simulated = new ClientHost(this) }));
+        return _clients[^1];
+    }
+
+    /// <summary>Makes another process acquire the lock of "data/v".</summary>
+    /// <param name="endpoint">The endpoint at which that process serves it.</param>
+    public async Task<Volume> TakeOverAsync(string endpoint = "")
+    {
+        VolumePool pool = await VolumePool.OpenAsync(AddClient(), "data").WaitAsync(Limit);
+        Volume volume = await pool.OpenAsync("v", "", VolumeMode.Write, new() { Endpoint = endpoint }, default).WaitAsync(Limit);
+        await volume.AcquireLockAsync().WaitAsync(Limit);
+        return volume;
+    }
+
+    public CommandResult Execute(Command command)
+    {
+        lock (_lock)
+        {
+            if (command.Volume is { } query && VolumeService.IsQuery(query))
+            {
+                return _service.Answer(_monitors.State, ClientCaps.Administrator, query, _monitors.NowMs);
+            }
+
+            Epoch before = _monitors.Map.Epoch;
+            CommandResult result = _monitors.Command(command).ToWire();
+            foreach (IMapSink sink in _monitors.Map.Epoch > before ? _subscribers : [])
+            {
+                sink.OnMap(_monitors.Map);
+            }
+
+            return command.Volume is null ? result : VolumeService.Complete(_monitors.State, command.Volume, result);
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        foreach (CairnClient client in _clients)
+        {
+            await client.DisposeAsync();
+        }
+    }
+
+    /// <summary>The environment of one client. It is also its clock, which skips the wait for the leases of evicted handles.</summary>
+    private sealed class ClientHost(VolumeTestContext cluster) : TimeProvider, IClientEnvironment, IMonitorSession
+    {
+        public TimeProvider Time => this;
+
+        public string HostName => "host";
+
+        public Credential Credential { get; } = new(EntityName.Parse(ClientCaps.Administrator), 0);
+
+        public MonitorException? Fault => null;
+
+        public IEnumerable<MonitorService.MonitorServiceClient> Clients => [];
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
+            base.CreateTimer(callback, state, dueTime == OpenHandle.Lease ? TimeSpan.Zero : dueTime, period);
+
+        public ulong NextRandom() => (ulong)Random.Shared.NextInt64(1, long.MaxValue);
+
+        public IMonitorSession CreateMonitorSession(CairnConfig config, ILogger logger) => this;
+
+        public Task<IDataConnection> ConnectAsync(OsdSession session, CancellationToken cancellationToken) =>
+            Task.Run<IDataConnection>(() => new Connection(cluster, session), cancellationToken);
+
+        public bool TryDeferSends(IDeferredSender sends) => false;
+
+        public void Subscribe(OsdMap? knownMap, IMapSink sink, bool isOsd = false)
+        {
+            lock (cluster._lock)
+            {
+                cluster._subscribers.Add(sink);
+                sink.OnMap(cluster._monitors.Map);
+            }
+        }
+
+        public Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken) =>
+            Task.Run(() => cluster.Execute(command), cancellationToken);
+
+        public Task<Epoch> GetLatestEpochAsync(CancellationToken cancellationToken) => Task.FromResult(cluster._monitors.Map.Epoch);
+
+        public Task<T> CallAsync<T>(
+            Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken) =>
+            throw new NotSupportedException("these monitors serve only commands and maps");
+
+        public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+    }
+
+    private sealed class Connection(VolumeTestContext cluster, OsdSession session) : IDataConnection
+    {
+        private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public bool IsClosed => Closed.IsCompleted;
+
+        public Task Closed => _closed.Task;
+
+        public bool Send(Frame frame, IDisposable? release = null)
+        {
+            using IDisposable? borrowed = release;
+            OsdOp op = ((OsdOpFrame)frame).Op;
+            if (!cluster.IsIgnored(op))
+            {
+                OsdOpReplyFrame reply = new(cluster.Objects.Apply(op, cluster._monitors.Map));
+                _ = Task.Run(() => session.OnFrame(reply, PooledBuffer.Empty));
+            }
+
+            Interlocked.Increment(ref cluster._requests);
+            return true;
+        }
+
+        public bool Enqueue(Frame frame, IDisposable? release = null) => Send(frame, release);
+
+        public void Flush()
+        {
+            // No frame is ever queued.
+        }
+
+        public void Close(Exception? closeReason = null) => _closed.TrySetResult();
+    }
+}

@@ -1,0 +1,58 @@
+using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Faults;
+using Cairn.Simulation.Network;
+using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Stores;
+using Cairn.Simulation.Volumes;
+
+namespace Cairn.Simulation;
+
+// This part of the class derives the scenarios of volumes. Their clusters are small, because their subject is not the PGs.
+public sealed partial record Scenario
+{
+    private const double VolumeShare = 0.3;
+
+    /// <returns>Null if the seed is not one of a volume scenario.</returns>
+    private static Scenario? CreateVolumeScenario(SeededRandom random, ScenarioOverrides limits)
+    {
+        bool drawnVolumes = random.NextBool(VolumeShare);
+        if (!(limits.Volumes ?? (drawnVolumes && limits.Disaster != true)))
+        {
+            return null;
+        }
+
+        // The faults that are left out make a guest's I/O fail for good.
+        double share = random.NextBool(0.4) ? 0.6 : 0.2;
+        IFault[] faults =
+        [
+            .. CreateFaults(random, limits.Faults, pgNumMax: 4, mayLoseDisks: false)
+                .Where(static f => f is not (BlocklistFault or PoolRemovalFault or MissingPoolFault or BitRotFault))
+                .Where(_ => limits.Faults.Count > 0 || random.NextBool(share)),
+        ];
+        bool isLong = random.NextBool(0.25); // Only then can a frozen process outlive its handles.
+        return new Scenario
+        {
+            Cluster = new ClusterOptions
+            {
+                OsdCount = limits.Osds ?? 3,
+                PoolSize = 2,
+                PoolMinSize = 1,
+                PgCount = (uint)random.NextInRange(1, 3),
+                ShardCount = 1,
+                ProposeMinUs = 2_000,
+                ProposeMaxUs = random.NextBool(0.5) ? 40_000 : 300_000,
+                LateMapShare = random.Pick([0.02, 0.1, 0.5]),
+                ResetShare = random.NextBool(0.5) ? 0.2 : 0,
+                DownOutIntervalUs = random.NextInRange(4_000_000, 20_000_000),
+                Network = new NetworkOptions { DelayMaxUs = random.NextInRange(200, 5_000), SlowShare = random.Pick([0.005, 0.05]) },
+                Disk = new DiskOptions { FlushMaxUs = random.NextInRange(1_000, 20_000), SlowShare = random.Pick([0.005, 0.05]) },
+                Pg = CreatePgOptions(random) with { RecoveryChunkBytes = 16 << 10 },
+            },
+            Workload = new VolumeWorkload(
+                hosts: (int)random.NextInRange(2, 3), meanGapUs: random.NextInRange(700_000, 1_500_000) * (isLong ? 2 : 1),
+                hasSecondPool: random.NextBool(0.4), hasFullDisks: faults.Any(static f => f is FullDiskFault)),
+            Faults = faults,
+            FaultsUs = (limits.Seconds ?? (isLong ? 60 : 18)) * 1_000_000L,
+        };
+    }
+}
