@@ -1,9 +1,11 @@
 """Runs built test projects side by side and reports their results: run.py ELAPSED_SECONDS PROJECT... -- [TEST_ARGUMENT]..."""
+import contextlib
 import os
 import signal
 import subprocess
 import sys
 import time
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -20,7 +22,8 @@ SLOW_TESTS = ["Cairn.Store.Tests", "Cairn.Simulation.Tests"]
 # Only a limit against hangs: no project needs a quarter of it.
 HANG_SECONDS = 1800
 NO_TESTS_RAN = 8  # An exit code of Microsoft.Testing.Platform.
-running = set()
+# Every process of this run inherits the variable, including the daemons that test clusters start in sessions of their own.
+RUN_VARIABLE, RUN_ID = "TEST_RUN_ID", str(uuid.uuid4())
 
 
 @dataclass
@@ -38,10 +41,8 @@ def execute(command, directory, log):
     started = time.monotonic()
     with log.open("w") as output:
         process = subprocess.Popen(["timeout", "-k", "10", str(HANG_SECONDS), *command], cwd=directory, stdin=subprocess.DEVNULL,
-                                   stdout=output, stderr=subprocess.STDOUT)
-    running.add(process.pid)
+                                   stdout=output, stderr=subprocess.STDOUT, env={**os.environ, RUN_VARIABLE: RUN_ID})
     _, status, usage = os.wait4(process.pid, 0)
-    running.remove(process.pid)
     process.returncode = os.waitstatus_to_exitcode(status)
     return process.returncode, f"{time.monotonic() - started:5.0f} s ({usage.ru_utime + usage.ru_stime:.0f} s of CPU)"
 
@@ -85,9 +86,16 @@ def check_skips(tests):
                 yield f"{test.get('name')} was skipped, but its class is not in {ALLOWED_SKIPS.relative_to(ROOT)}"
 
 
+def kill_descendants():
+    """A test project that is killed cannot stop its clusters."""
+    for environment in Path("/proc").glob("[0-9]*/environ"):
+        with contextlib.suppress(OSError):
+            if RUN_ID.encode() in environment.read_bytes():
+                os.kill(int(environment.parent.name), signal.SIGKILL)
+
+
 def stop(number, _):
-    for pid in list(running):
-        os.kill(pid, signal.SIGTERM)
+    kill_descendants()
     os._exit(128 + number)
 
 
@@ -109,6 +117,7 @@ def main():
         else:
             results = [Result(problems=["the native executable could not be built"])]
         results += [future.result() for future in in_process]
+    kill_descendants()
 
     tests = [test for result in results for test in result.tests]
     print("\nThe slowest tests:")
