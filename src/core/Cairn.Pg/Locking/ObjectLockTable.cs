@@ -146,14 +146,14 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         while (lockState.NeedsRedrain)
         {
             lockState.NeedsRedrain = false;
-            RunWaiting(id, lockState);
+            RunWaitingOps(id, lockState);
         }
 
         lockState.IsDraining = false;
         RemoveIfIdle(id, lockState);
     }
 
-    private void RunWaiting(ObjectId id, ObjectLockState lockState)
+    private void RunWaitingOps(ObjectId id, ObjectLockState lockState)
     {
         DataRange written = default, read = default; // The ranges of operations that keep waiting. Later ones must not overtake them there.
         for (int i = 0; i < lockState.Waiting.Count && written != DataRange.All && (i == 0 || lockState.LastWriteInput != pg.InputSerial);)
