@@ -163,6 +163,7 @@ public sealed class ConcurrentOperationTests
 
         world.UnblockAll();
         await running;
+        Assert.True(running is not Task<VolumeSnapshot?> restore || (await restore)!.Volume.Name == "renamed");
         Assert.Equal(VolumeOperation.None, (await world.Pool.GetAsync("renamed")).Operation);
         Assert.Equal(bystander, await world.Pool.GetAsync("c"));
         Assert.Single(await world.Pool.Snapshots.ListAsync("c"));

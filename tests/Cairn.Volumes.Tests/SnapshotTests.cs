@@ -163,6 +163,62 @@ public sealed class SnapshotTests
         AssertBytes([.. Bytes(1, ObjectSize), .. new byte[2 * Block]], await world.ReadAsync());
     });
 
+    [Fact]
+    public void A_clone_that_grows_between_its_snapshots_can_still_be_flattened() => Simulate(async world =>
+    {
+        await world.CreateCloneAsync(objects: 1);
+        for (int i = 1; i <= 25; i++)
+        {
+            await world.Pool.Snapshots.CreateAsync("c", $"s{i}");
+            await world.Pool.ResizeAsync("c", ObjectSize + (i * Block));
+        }
+
+        await world.Pool.Clones.FlattenAsync("c");
+        AssertBytes([.. Bytes(7, ObjectSize), .. new byte[25 * Block]], await world.ReadAsync("c"));
+    });
+
+    /// <summary>The objects beyond the new end still exist in the snapshot, and must stay invisible wherever it is used.</summary>
+    [Fact]
+    public void A_snapshot_of_a_half_shrunk_volume_can_be_cloned_and_restored() => Simulate(async world =>
+    {
+        const int Left = ObjectSize + Block;
+        await world.CreateFilledAsync(1, Objects);
+        VolumeProcess killed = await world.AddHostAsync("killed");
+        world.BlockOsds(killed.Process);
+        _ = killed.Pool.ResizeAsync("v", Left, allowShrink: true);
+        await world.DelayAsync(1);
+        killed.Process.Kill();
+        await world.Pool.Snapshots.CreateAsync("v", "half");
+        Assert.Equal(Bytes(1, Left), await world.ReadAsync());
+
+        await world.Pool.Clones.CreateAsync("v", "half", "c");
+        await world.Pool.Snapshots.RestoreAsync("v", "half");
+        foreach (string name in new[] { "v", "c" })
+        {
+            await world.Pool.ResizeAsync(name, Objects * ObjectSize);
+            await world.Pool.Clones.FlattenAsync(name);
+            AssertBytes([.. Bytes(1, Left), .. new byte[(Objects * ObjectSize) - Left]], await world.ReadAsync(name));
+        }
+    });
+
+    [Fact]
+    public void A_half_flattened_clone_keeps_its_parent_and_can_be_cloned_and_restored() => Simulate(async world =>
+    {
+        const int Count = 40;
+        await world.CreateCloneAsync(Count);
+        VolumeProcess killed = await world.AddHostAsync("killed");
+        _ = killed.Pool.Clones.FlattenAsync("c", world.KillOnProgress(killed.Process));
+        await world.UntilAsync(() => !killed.Process.IsRunning);
+        VolumeSnapshot half = await world.Pool.Snapshots.CreateAsync("c", "half");
+        Assert.InRange(await world.CountObjectsAsync(half.Volume), 1, Count - 1);
+        await FailsAsync(ErrorCode.VolumeHasClones, world.Pool.Snapshots.RemoveAsync("v", ["s"]));
+
+        await world.Pool.Clones.CreateAsync("c", "half", "d");
+        await world.Pool.Clones.FlattenAsync("c");
+        await world.Pool.Snapshots.RestoreAsync("c", "half");
+        Assert.Equal([7], (await world.ReadAsync("c")).Concat(await world.ReadAsync("d")).Distinct());
+    });
+
     /// <summary>Leaves volume "v" partially restored. It contained twos, and ones at snapshot "s".</summary>
     private static async Task InterruptRestoreAsync(SimulatedVolumes world)
     {

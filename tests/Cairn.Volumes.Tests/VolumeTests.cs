@@ -144,6 +144,24 @@ public sealed class VolumeTests
         Assert.Null(volume.WaitReason);
     });
 
+    /// <summary>Even zeroing needs space in a clone, because the rest of the object is copied up.</summary>
+    [Fact]
+    public void In_a_full_pool_a_copy_up_waits_and_the_monitors_report_why() => Simulate(async world =>
+    {
+        await world.CreateCloneAsync(objects: 2);
+        await using Volume clone = await world.Pool.OpenAsync("c");
+        await world.RunAsync(SimCommands.SetFlag("full"));
+        Task[] blocked = [WriteAsync(clone, 0, 1), clone.WriteZeroesAsync(ObjectSize, Block).ToTask()];
+        await world.DelayAsync(5);
+        Assert.DoesNotContain(blocked, static t => t.IsCompleted);
+        ErrorAssert.Mentions((await world.Pool.GetAsync("c")).WaitReason, "full");
+        Assert.Equal(Bytes(7, 2 * ObjectSize), await ReadAllAsync(clone));
+
+        await world.RunAsync(SimCommands.UnsetFlags("full"));
+        await Task.WhenAll(blocked);
+        AssertBytes([1, .. Bytes(7, ObjectSize - 1), .. new byte[Block], .. Bytes(7, ObjectSize - Block)], await ReadAllAsync(clone));
+    });
+
     /// <summary>Without a quorum, the lock cannot be granted.</summary>
     [Fact]
     public void The_first_write_waits_for_unavailable_monitors() => Simulate(async world =>

@@ -47,6 +47,23 @@ public sealed class CatalogMigrationTests
     }
 
     [Fact]
+    public void A_clone_whose_parent_pool_was_removed_is_damaged_unless_it_has_been_flattened()
+    {
+        VolumeRecord flattened = CreateRecord(3, "flat", parentPool: 99, 1, 1);
+        flattened.SizeHistory.Add(new SizeHistoryEntry { UpTo = AddSnapshot(Vms, 3, "old"), Size = Size, ParentSize = Size });
+        flattened.Parent.Size = 0;
+        Put(Vms, flattened);
+        Put(Vms, CreateRecord(2, "web", parentPool: 99, 1, 1));
+        _world.Load(_directories);
+
+        ResultAssert.Is(ErrorCode.VolumeDamaged, _world.Open("web"));
+        ErrorAssert.Mentions(_world.GetHealth("VOLUME_DAMAGED"), "vms/web");
+        Assert.Equal("", Ok(_world.Run("flat", new() { Describe = new VolumeDescribe { Snapshots = true } })).Volumes[0].Damage);
+        Ok(_world.Open("flat"));
+        ResultAssert.Is(ErrorCode.VolumeDamaged, _world.Open("flat", snapshot: "old"));
+    }
+
+    [Fact]
     public void No_snapshot_can_be_removed_until_every_pool_that_may_have_a_clone_is_loaded()
     {
         _world.World.LogFeatureLevel = FeatureGates.Latest;

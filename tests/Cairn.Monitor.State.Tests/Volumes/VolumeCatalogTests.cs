@@ -307,6 +307,68 @@ public sealed class VolumeCatalogTests
         Assert.Equal("volume snapshot schedule vms/v hourly=24", VolumeCommandFormatter.Format(command, _world.World.State));
     }
 
+    [Fact]
+    public void The_cluster_log_has_the_snapshots_that_a_schedule_creates_and_removes()
+    {
+        Ok(_world.Schedule("v", "10s=1"));
+        _world.Advance(1);
+        ulong first = Assert.Single(_world.GetSnapshotIds(_world["v"]));
+        _world.Advance(10);
+
+        Assert.Equal(
+            [$"volume snapshot create vms/v@{first}", $"volume snapshot create vms/v@{first + 1}; removed vms/v@{first}"],
+            _world.World.State.Log.Find(new() { Sender = "schedule" }).Take(2).Select(static r => r.Command.CommandLine));
+    }
+
+    [Fact]
+    public void A_fenced_handle_stays_invalid_however_many_hosts_are_fenced_later()
+    {
+        Ok(_world.Open("v", Guest));
+        VolumeHandle fenced = Assert.Single(_world["v"].Handles);
+        Ok(Fence(Guest.Host));
+        Caller bystander = new(3, "host3");
+        ulong opened = Ok(_world.Open("v", bystander)).OpenedVersion;
+        Assert.All(Enumerable.Range(0, 64), i => Ok(Fence($"other{i}")));
+        Assert.True(Assert.Single(SendHeartbeat(fenced).Handles).HasInvalid);
+
+        ResultAssert.Is(ErrorCode.LimitExceeded, Fence("last"), "host3");
+        Ok(_world.Acquire(_world["v"].Key, bystander, opened));
+        Ok(Fence(bystander.Host));
+        Ok(Fence("last"));
+        Assert.Equal(64, _world["v"].Record.Fences.Count);
+    }
+
+    /// <summary>The command that fences it waits too, but another one need not wait for that command.</summary>
+    [Theory]
+    [InlineData("", 4, true)]
+    [InlineData("", 5, false)]
+    [InlineData("host2", 4, true)]
+    [InlineData("host2", 5, false)]
+    public void A_restore_waits_for_the_lease_of_an_owner_that_has_just_been_fenced(string host, int seconds, bool waits)
+    {
+        Ok(_world.Snapshot("v", "s"));
+        Ok(_world.Acquire(_world["v"].Key, Guest, Ok(_world.Open("v", Guest)).OpenedVersion));
+        Ok(Fence(host));
+        _world.Advance(seconds);
+        Assert.Equal(waits, Ok(_world.Begin("v", VolumeJobKind.Restore, "s")).Evicted > 0);
+    }
+
+    /// <summary>Otherwise one client could make the list too large for a reply, and nobody could list the pool.</summary>
+    [Fact]
+    public void A_page_of_the_list_is_limited_in_bytes()
+    {
+        VolumeUpdate labels = new();
+        labels.Labels.AddRange(Enumerable.Range(0, 32).Select(static i => new Maps.Wire.Option { Name = $"{i}", Value = new('x', 255) }));
+        Ok(_world.Update("v", labels));
+        Ok(_world.Snapshot("v", "s"));
+        Assert.All(Enumerable.Range(0, 50), i => Ok(_world.Clone("v", "s", $"c{i}")));
+
+        VolumeReply first = Ok(_world.Run("", new() { List = new VolumeList() }));
+        VolumeReply second = Ok(_world.Run("", new() { List = new VolumeList { AfterId = first.NextId } }));
+        Assert.InRange(first.CalculateSize(), 0, 300_000);
+        Assert.Equal((51, ""), (first.Volumes.Count + second.Volumes.Count, second.NextId));
+    }
+
     /// <summary>The indexes are not stored, so a monitor that starts from a Raft snapshot must rebuild the same ones.</summary>
     [Theory]
     [InlineData(1)]
@@ -331,6 +393,8 @@ public sealed class VolumeCatalogTests
             Assert.Equal("", _world.GetHealth("VOLUME_DAMAGED"));
         }
     }
+
+    private ChangeResult Fence(string host) => _world.Run("v", new() { BreakLock = new VolumeBreakLock { Host = host } });
 
     private VolumeReply SendHeartbeat(VolumeHandle handle)
     {

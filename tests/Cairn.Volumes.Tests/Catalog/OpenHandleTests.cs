@@ -20,10 +20,10 @@ public sealed class OpenHandleTests
         await world.DelayAsync(100);
         Assert.Equal(("host1", false), Assert.Single((await world.Pool.GetAsync("v")).Users.Select(static u => (u.Host, u.OwnsLock))));
 
-        await FailsAsync(ErrorCode.VolumeInUse, ChangeAsync(world, change, force: false), "host1", "--force");
+        await FailsAsync(ErrorCode.VolumeInUse, ChangeAsync(world.Pool, change, force: false), "host1", "--force");
         Assert.Equal(2, (await ReadAllAsync(reader))[0]);
         await reader.DisposeAsync();
-        await ChangeAsync(world, change, force: false);
+        await ChangeAsync(world.Pool, change, force: false);
     });
 
     /// <summary>The process cannot reach the monitors when it resumes, so only the OSDs can stop it.</summary>
@@ -38,7 +38,7 @@ public sealed class OpenHandleTests
         host.Process.Freeze();
         world.BlockMonitors(host.Process);
         await world.DelayAsync(force ? 0 : 45);
-        await ChangeAsync(world, change, force);
+        await ChangeAsync(world.Pool, change, force);
         await world.DelayAsync(change == "purge" ? 30 : 0);
 
         host.Process.Thaw();
@@ -57,6 +57,33 @@ public sealed class OpenHandleTests
 
         Assert.Throws<VolumeException>(() => { _ = stale.FlushAsync(); });
         Assert.True(change != "purge" || await world.CountObjectsAsync(stale.Info) == 0);
+    });
+
+    /// <summary>A client that may not force a change can still break a lock. The owner cannot reach the monitors to object.</summary>
+    [Theory]
+    [InlineData("restore")]
+    [InlineData("shrink")]
+    [InlineData("import")]
+    [InlineData("remove")]
+    public void An_owner_whose_lock_was_broken_gets_only_errors_after_a_change_without_force(string change) => Simulate(async world =>
+    {
+        await CreateAsync(world);
+        Capabilities caps = new() { Mon = "profile volumes pool=data", Osd = "profile volumes pool=data" };
+        await world.RunAsync(new Command { AuthAdd = new AuthAdd { Entity = "client.host2", Caps = caps } });
+        VolumePool other = (await world.AddHostAsync("host2", "client.host2")).Pool;
+        VolumeProcess host = await world.AddHostAsync("host1");
+        Volume stale = await host.Pool.OpenAsync("v");
+        await WriteAsync(stale, 0, 2);
+        world.BlockMonitors(host.Process);
+        await FailsAsync(ErrorCode.PermissionDenied, ChangeAsync(other, change, force: true));
+        await other.BreakLockAsync("v");
+        await ChangeAsync(other, change, force: false);
+
+        Task[] operations =
+            [stale.ReadAsync(0, new byte[1]).ToTask(), stale.ReadAsync(3 * ObjectSize, new byte[1]).ToTask(), WriteAsync(stale, 0, 3)];
+        await world.DelayAsync(1);
+        world.UnblockAll();
+        await Task.WhenAll(operations.Select(static t => FailsAsync(ErrorCode.VolumeInvalidated, t)));
     });
 
     [Fact]
@@ -189,11 +216,11 @@ public sealed class OpenHandleTests
         await world.Pool.Snapshots.CreateAsync("v", "now");
     }
 
-    private static Task ChangeAsync(SimulatedVolumes world, string change, bool force) => change switch
+    private static Task ChangeAsync(VolumePool pool, string change, bool force) => change switch
     {
-        "restore" => world.Pool.Snapshots.RestoreAsync("v", "s", force),
-        "shrink" => world.Pool.ResizeAsync("v", Block, allowShrink: true, force),
-        "import" => world.Pool.Transfer.ImportDiffAsync("v", Transfer.ImportTests.CreateDiff("now", "next", 4 * ObjectSize), force),
-        _ => world.Pool.RemoveAsync("v", change == "purge" ? TimeSpan.Zero : null, force),
+        "restore" => pool.Snapshots.RestoreAsync("v", "s", force),
+        "shrink" => pool.ResizeAsync("v", Block, allowShrink: true, force),
+        "import" => pool.Transfer.ImportDiffAsync("v", Transfer.ImportTests.CreateDiff("now", "next", 4 * ObjectSize), force),
+        _ => pool.RemoveAsync("v", change == "purge" ? TimeSpan.Zero : null, force),
     };
 }

@@ -7,8 +7,8 @@ namespace Cairn.Volumes.Catalog;
 /// <summary>One open of a volume or snapshot, as the monitors have last confirmed it. Thread-safe.</summary>
 internal sealed class OpenHandle
 {
-    /// <summary>How long a confirmation allows the process to answer reads from its own knowledge, without asking an OSD.</summary>
-    public static readonly TimeSpan Lease = TimeSpan.FromSeconds(5);
+    /// <inheritdoc cref="VolumeHandle.LeaseMs"/>
+    public static readonly TimeSpan Lease = TimeSpan.FromMilliseconds(VolumeHandle.LeaseMs);
 
     private readonly Lock _lock = new();
     private readonly CatalogClient _catalog;

@@ -295,7 +295,7 @@ public enum ErrorCode
     /// <summary>A snapshot with this name already exists.</summary>
     SnapshotExists = 913,
 
-    /// <summary>The snapshot is being removed.</summary>
+    /// <summary>No longer reported, because a snapshot is removed in one step.</summary>
     SnapshotRemoving = 914,
 
     /// <summary>The volume does not match the diff's start snapshot.</summary>

@@ -19,6 +19,15 @@ public sealed partial class VolumeRecord
         : null;
 }
 
+public sealed partial class VolumeHandle
+{
+    /// <summary>
+    /// How long a confirmation allows a process to answer reads from its own knowledge, without asking an OSD. Clients and monitors of all
+    /// releases must agree on it, because a forced change waits exactly this long for the processes that it evicts.
+    /// </summary>
+    public const long LeaseMs = 5_000;
+}
+
 public sealed partial class SnapshotRecord
 {
     /// <summary>The name, or the ID if there is none.</summary>

@@ -121,7 +121,7 @@ internal static class SnapshotScheduleHandler
         if (VolumeKey.FromNamespace(schedule.Id) is { } key && draft.Volumes.Find(key) is { } volume)
         {
             // A snapshot that is still needed stays on the list, and is removed by a later run.
-            VolumeSnapshotHandler.RemoveExpired(draft, volume, expired);
+            VolumeSnapshotHandler.RemoveExpired(draft, volume, schedule.SnapshotIds[^1], expired);
             (live, expired) = (draft.Map.GetSnapshots(schedule.Id.Pool, schedule.Id.Name), []);
         }
 

@@ -35,6 +35,25 @@ internal static class ClusterLogRecorder
         });
     }
 
+    /// <summary>
+    /// Logs what a volume's schedule has done. These records have their own topic, so that they never displace the commands of clients.
+    /// </summary>
+    /// <param name="path">The volume, as POOL/NAME.</param>
+    public static void RecordScheduledSnapshot(Draft draft, string path, ulong created, IReadOnlyCollection<ulong> removed)
+    {
+        string expired = removed.Count > 0 ? $"; removed {path}@{string.Join(',', removed)}" : "";
+        Add(draft, new ClusterRecord
+        {
+            Command = new CommandRecord
+            {
+                Entity = "schedule",
+                CommandLine = Truncate($"volume snapshot create {path}@{created}{expired}"),
+                Epoch = draft.NextEpoch.Value,
+                Action = (uint)Command.ActionOneofCase.SnapshotCreate,
+            },
+        });
+    }
+
     public static ChangeResult RecordHealth(Draft draft, HealthUpdate update)
     {
         if (draft.FeatureLevel < FeatureGates.ClusterLog)

@@ -88,8 +88,8 @@ internal sealed class CatalogEditor : CatalogView
     /// </summary>
     public void CountBrokenLock(CatalogVolume volume)
     {
-        const long LeaseMs = 5_000;
-        bool mayHaveLease = volume.Handles.Any(h => h is { Lapsed: true, Endpoint.Length: 0 } && Draft.ClockMs - h.SinceUnixMs < LeaseMs);
+        bool mayHaveLease =
+            volume.Handles.Any(h => h is { Lapsed: true, Endpoint.Length: 0 } && Draft.ClockMs - h.SinceUnixMs < VolumeHandle.LeaseMs);
         Reply.Evicted = Math.Max(Reply.Evicted, mayHaveLease ? 1u : 0);
     }
 

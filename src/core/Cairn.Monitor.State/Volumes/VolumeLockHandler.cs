@@ -52,20 +52,7 @@ internal static class VolumeLockHandler
         editor.Reply.Id = volume.Record.Id;
         if (host.Length > 0)
         {
-            editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "fence a host");
-            bool IsOnHost(VolumeHandle handle) => handle.Snapshot == 0 && (handle.Client.Host == host || handle.Entity == host);
-            editor.Reply.Evicted = (uint)editor.GetUsers(volume).Count(IsOnHost);
-            editor.CountBrokenLock(volume);
-            editor.FenceWriters(volume, w => w.Host == host || w.Entity == host);
-            editor.FenceReaders(volume);
-            volume = editor.Update(volume, record =>
-            {
-                HostFence[] others = [.. record.Fences.Where(f => f.Host != host).TakeLast(MaxFences - 1)];
-                record.Fences.Clear();
-                record.Fences.AddRange([.. others, new HostFence { Host = host, Version = record.Version }]);
-            });
-            editor.DropHandles(volume, IsOnHost, mayReconnect: true);
-            return $"fenced {host} from volume '{path}' ({editor.Reply.Evicted} open handle(s))";
+            return FenceHost(editor, volume, host);
         }
 
         VolumeOpenHandler.ForgetExportName(editor, volume, path, static _ => true);
@@ -82,18 +69,56 @@ internal static class VolumeLockHandler
         }
 
         editor.FenceWriters(volume, static _ => true);
-        bool IsOwner(VolumeHandle handle) => handle.Writable && state.FindWriter(handle.Entity, handle.Client.Id) is not null;
-        VolumeHandle? owner = volume.LiveHandles.FirstOrDefault(IsOwner);
-        volume = editor.DropHandles(volume, IsOwner, mayReconnect: true);
+        DropFencedHandles(editor, volume, state, h => IsOwner(state, h));
+        return $"broke the lock on volume '{path}'";
+    }
+
+    private static string FenceHost(CatalogEditor editor, CatalogVolume volume, string host)
+    {
+        editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "fence a host");
+        (string path, NamespaceState state) = (editor.GetPath(volume), editor.GetLock(volume));
+        bool IsOnHost(VolumeHandle handle) => handle.Snapshot == 0 && (handle.Client.Host == host || handle.Entity == host);
+
+        // The oldest fence makes room by becoming one for all hosts, so that no handle becomes valid again.
+        HostFence[] others = [.. volume.Record.Fences.Where(f => f.Host != host)];
+        ulong validFrom = Math.Max(volume.Record.ValidFrom, others.Length >= MaxFences ? others[^MaxFences].Version : 0);
+        VolumeHandle[] bystanders = [.. volume.LiveHandles.Where(h => h.Snapshot == 0 && h.OpenedVersion < validFrom && !IsOnHost(h))];
+        VolumeRefusedException.ThrowIf(
+            bystanders.Length == 0 ? null
+            : $"cannot fence {host} from volume '{path}': {MaxFences} other hosts have been fenced since it was opened on "
+                + $"{CatalogView.FormatUsers(bystanders)}; close and reopen it there first",
+            ErrorCode.LimitExceeded);
+
+        editor.Reply.Evicted = (uint)editor.GetUsers(volume).Count(IsOnHost);
+        editor.CountBrokenLock(volume);
+        editor.FenceWriters(volume, w => w.Host == host || w.Entity == host);
+        editor.FenceReaders(volume);
+        volume = editor.Update(volume, record =>
+        {
+            record.ValidFrom = validFrom;
+            record.Fences.Clear();
+            record.Fences.AddRange([.. others.TakeLast(MaxFences - 1), new HostFence { Host = host, Version = record.Version }]);
+        });
+        DropFencedHandles(editor, volume, state, IsOnHost);
+        return $"fenced {host} from volume '{path}' ({editor.Reply.Evicted} open handle(s))";
+    }
+
+    /// <summary>Drops handles. If one owned the lock, it leaves the tombstone for <see cref="CatalogEditor.CountBrokenLock"/>.</summary>
+    /// <param name="state">The lock before it was broken.</param>
+    private static void DropFencedHandles(
+        CatalogEditor editor, CatalogVolume volume, NamespaceState state, Func<VolumeHandle, bool> predicate)
+    {
+        VolumeHandle? owner = volume.LiveHandles.FirstOrDefault(h => predicate(h) && IsOwner(state, h));
+        volume = editor.DropHandles(volume, predicate, mayReconnect: true);
         if (owner is not null)
         {
-            // See CatalogEditor.CountBrokenLock.
             VolumeHandle tombstone = new(owner) { Lapsed = true, Endpoint = "", SinceUnixMs = editor.Draft.ClockMs };
             editor.Put(volume with { Handles = [tombstone, .. volume.Handles] });
         }
-
-        return $"broke the lock on volume '{path}'";
     }
+
+    private static bool IsOwner(NamespaceState state, VolumeHandle handle) =>
+        handle.Writable && state.FindWriter(handle.Entity, handle.Client.Id) is not null;
 
     /// <summary>Returns the handles of the writers that the caller would displace. Its predecessor at the same endpoint is dead.</summary>
     private static IEnumerable<VolumeHandle> FindLiveOwners(CatalogView view, CatalogVolume volume, NamespaceAcquire command) =>

@@ -22,7 +22,9 @@ public sealed class VolumeService
     /// <summary>If the leader was suspended or out of office for this long, the silence of clients proves nothing.</summary>
     private const long MaxTickGapMs = 3_000;
 
-    private const int PageVolumes = 2000;
+    /// <summary>A page ends with the volume that reaches this size. Labels and ancestors can make a single one very large.</summary>
+    private const int PageBytes = 256 << 10;
+
     private const int MaxReasonLength = 300;
 
     private readonly SortedDictionary<VolumeSession, (long SeenMs, Dictionary<VolumeKey, string> Waits)> _sessions = [];
@@ -180,13 +182,17 @@ public sealed class VolumeService
             view.Require(VolumeAccess.Read, poolId, null, "list volumes");
         }
 
-        CatalogVolume[] page =
-        [
-            .. pool.Volumes.Values
-                .Where(v => string.CompareOrdinal(v.Record.Id, list.AfterId) > 0 && (v.Record.Trash is not null) == list.Trash)
-                .Where(v => view.Allows(VolumeAccess.Read, poolId, v.Record.Id))
-                .Take(PageVolumes),
-        ];
+        int bytes = 0;
+        List<VolumeDescription> page = [];
+        foreach (CatalogVolume listed in pool.Volumes.Values
+            .Where(v => string.CompareOrdinal(v.Record.Id, list.AfterId) > 0 && (v.Record.Trash is not null) == list.Trash)
+            .Where(v => view.Allows(VolumeAccess.Read, poolId, v.Record.Id))
+            .TakeWhile(_ => bytes < PageBytes))
+        {
+            page.Add(Describe(view, listed, includeSnapshots: false));
+            bytes += page[^1].CalculateSize();
+        }
+
         IEnumerable<VolumeDescription> purging =
             from state in list is { Trash: true, AfterId.Length: 0 } ? view.Map.Namespaces.Values : []
             where state.Id.Pool == poolId && state.Removal is { Label.Length: > 0 } && VolumeNamespace.IsVolume(state.Id.Name)
@@ -195,11 +201,7 @@ public sealed class VolumeService
             let trash = new VolumeTrashInfo { RemovedUnixMs = state.Removal!.TrashedUnixMs }
             let volume = new VolumeRecord { Id = id, Name = state.Removal!.Label, Trash = trash }
             select new VolumeDescription { Pool = poolId, Purging = true, Record = volume };
-        return new VolumeReply
-        {
-            Volumes = { page.Select(v => Describe(view, v, includeSnapshots: false)), purging },
-            NextId = page.Length == PageVolumes ? page[^1].Record.Id : "",
-        };
+        return new VolumeReply { Volumes = { page, purging }, NextId = bytes >= PageBytes ? page[^1].Record.Id : "" };
     }
 
     private VolumeDescription Describe(CatalogView view, CatalogVolume volume, bool includeSnapshots)

@@ -5,6 +5,7 @@ using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Records;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -130,10 +131,13 @@ internal static class VolumeSnapshotHandler
     }
 
     /// <summary>Removes the snapshots that a schedule no longer retains, except for those that are still needed.</summary>
-    public static void RemoveExpired(Draft draft, CatalogVolume volume, IEnumerable<ulong> expired) =>
+    /// <param name="created">The snapshot that this run has created, for the cluster log.</param>
+    public static void RemoveExpired(Draft draft, CatalogVolume volume, ulong created, IEnumerable<ulong> expired) =>
         CatalogEditor.Run(draft, "", editor =>
         {
-            editor.RemoveSnapshots(volume, [.. expired.Where(s => CanExpire(editor, volume, s))]);
+            ulong[] removed = [.. expired.Where(s => CanExpire(editor, volume, s))];
+            editor.RemoveSnapshots(volume, removed);
+            ClusterLogRecorder.RecordScheduledSnapshot(draft, editor.GetPath(volume), created, removed);
             return "";
         });
 
