@@ -30,7 +30,7 @@ internal sealed class HandshakeClient(bool requiresTls = false)
             {
                 FindExportStep { Name: "vms/db" } => _server.OnExportFound(Export),
                 FindExportStep find => _server.Reject(OptionReplyType.Unknown, $"no {find.Name}"),
-                ListExportsStep => _server.OnExportsListed(["vms/db", "vms/web"]),
+                ListExportsStep => ListExports(output),
                 _ => step,
             };
             output.Write(step.Reply.Span);
@@ -89,6 +89,12 @@ internal sealed class HandshakeClient(bool requiresTls = false)
         }
 
         return data;
+    }
+
+    private HandshakeStep ListExports(MemoryStream output)
+    {
+        output.Write(_server.OnExportsListed(["vms/db"], isLast: false).Reply.Span);
+        return _server.OnExportsListed(["vms/web"]);
     }
 
     private static (OptionReplyType Reply, byte[] Data)[] Parse(ReadOnlySpan<byte> bytes, OptionCode option)

@@ -154,7 +154,21 @@ public sealed class ExportManagerTests : IAsyncLifetime
         }
 
         Assert.Single(answers);
-        Assert.DoesNotContain("data/v", await _exports.ListAsync(caller, default));
+        Assert.DoesNotContain("data/v", (await _exports.ListAsync(caller, default).ToListAsync()).SelectMany(static page => page));
+    }
+
+    [Fact]
+    public async Task A_long_list_arrives_in_pages_and_a_client_that_stops_reading_does_not_block_others()
+    {
+        await Pool.UpdateAsync("v", new() { Labels = Enumerable.Range(0, 32).ToDictionary(static i => $"{i}", _ => new string('x', 255)) });
+        await Task.WhenAll(Enumerable.Range(0, 48).Select(i => Pool.Clones.CreateAsync("v", "s", $"c{i}")));
+        await OpenAsync("data/v"); // The server's client connects on first use.
+        await using IAsyncEnumerator<string[]> stalled = _exports.ListAsync(null, default).GetAsyncEnumerator();
+        Assert.True(await stalled.MoveNextAsync());
+        Assert.InRange(stalled.Current.Length, 1, 49);
+
+        List<string[]> pages = await _exports.ListAsync(null, default).ToListAsync().AsTask().WaitAsync(Hang.Limit);
+        Assert.Equal(50, pages.SelectMany(static page => page).Distinct().Count());
     }
 
     private static async Task<int> ReadLastByteAsync(Export export)

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text.Json;
 using Cairn.Client;
 using Cairn.Configuration;
 using Cairn.Hosting.Options;
@@ -74,11 +75,16 @@ internal static class NbdCommandLine
         Description = "Override a configuration option (NAME=VALUE).",
     };
 
+    private static readonly Option<bool> Json = new("--json")
+    {
+        Description = "Print the listening addresses as JSON once the server is ready, and a fatal error as JSON too.",
+    };
+
     public static RootCommand Build()
     {
         RootCommand root = new("Export Cairn volumes as block devices over the NBD protocol.")
         {
-            Volumes, Conf, Id, Sockets, Addresses, Attach, ReadOnly, Shared, Tls, AllowAllLocalUsers, Set,
+            Volumes, Conf, Id, Sockets, Addresses, Attach, ReadOnly, Shared, Tls, AllowAllLocalUsers, Set, Json,
         };
         root.SetAction(static async (parsed, stopping) =>
         {
@@ -96,6 +102,7 @@ internal static class NbdCommandLine
                     IsReadOnly = parsed.GetValue(ReadOnly),
                     IsShared = parsed.GetValue(Shared),
                     Tls = new TlsPolicy(parsed.GetValue(Tls), parsed.GetValue(AllowAllLocalUsers)),
+                    OnReady = parsed.GetValue(Json) ? list => parsed.InvocationConfiguration.Output.WriteLine(FormatReady(list)) : null,
                 };
                 await ServeCommand.RunAsync(options, stopping);
                 return 0;
@@ -107,13 +114,20 @@ internal static class NbdCommandLine
             catch (Exception e) when (e is ConfigException or IdentityException or MonitorException
                 or IOException or FormatException or UnauthorizedAccessException)
             {
-                await Console.Error.WriteLineAsync(CairnException.GetErrorCode(e).Format($"cairn-nbd: {e.Message}"));
+                ErrorCode code = CairnException.GetErrorCode(e);
+                await parsed.InvocationConfiguration.Error.WriteLineAsync(parsed.GetValue(Json)
+                    ? $"{{\"code\":{Quote(code.GetName())},\"message\":{Quote(e.Message)}}}"
+                    : code.Format($"cairn-nbd: {e.Message}"));
                 return e is ConfigException { Code: ErrorCode.CertificateInvalid } ? NoRestartExitCode : 1;
             }
         });
         root.HelpName = "cairn-nbd";
         return root;
     }
+
+    public static string FormatReady(IEnumerable<string> addresses) => $"{{\"listening\":[{string.Join(',', addresses.Select(Quote))}]}}";
+
+    private static string Quote(string text) => $"\"{JsonEncodedText.Encode(text)}\"";
 
     private static CairnConfig LoadConfig(ParseResult parsed, string? id) =>
         KnownOptions.LoadConfig(parsed.GetValue(Conf), $"client.{id}", NbdOptions.ParseOverrides(parsed.GetValue(Set) ?? []));

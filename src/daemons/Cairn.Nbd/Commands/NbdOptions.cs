@@ -37,6 +37,9 @@ internal sealed record NbdOptions
     /// <summary>See <see cref="HostIdentity.Warning"/>.</summary>
     public string? IdentityWarning { get; init; }
 
+    /// <summary>Called with the listening addresses once the server has connected to the cluster.</summary>
+    public Action<IEnumerable<string>>? OnReady { get; init; }
+
     /// <exception cref="ConfigException">An override is not of the form NAME=VALUE.</exception>
     public static IEnumerable<KeyValuePair<string, string>> ParseOverrides(IEnumerable<string> pairs) =>
         pairs.Select(static pair => pair.Split('=', 2) is [var name, var value]

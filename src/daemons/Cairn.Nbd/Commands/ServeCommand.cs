@@ -57,6 +57,7 @@ internal static class ServeCommand
             CairnClientOptions cluster = new(options.Config) { LoggerFactory = logging, Time = time };
             await using CairnClient client = await ConnectAsync(cluster, retryForever: attachServer is not null, logger, stopping);
             systemd.Notify(ServiceState.Ready);
+            options.OnReady?.Invoke(listening.Select(static socket => $"{socket.LocalEndPoint}"));
             ExportManager exportManager = new(
                 client, options.Volumes, options.IsReadOnly, options.IsShared, endpointId, writers, logger);
             if (attachServer is not null)

@@ -116,7 +116,8 @@ internal sealed class NbdHandshake(bool requiresTls)
         // NBD_OPT_EXPORT_NAME has no way to report an error.
         _option == OptionCode.ExportName ? new DisconnectStep(default(ReadOnlyMemory<byte>)) : ReplyWithError(reply, reason);
 
-    public HandshakeStep OnExportsListed(IEnumerable<string> names)
+    /// <summary>Continues with one part of the list of exports. After the last part, the next option can be read.</summary>
+    public HandshakeStep OnExportsListed(IEnumerable<string> names, bool isLast = true)
     {
         OptionWriter list = new();
         foreach (string name in names)
@@ -124,7 +125,7 @@ internal sealed class NbdHandshake(bool requiresTls)
             list.AddReply(_option, OptionReplyType.Server, new OptionWriter().AddLengthPrefixed(name));
         }
 
-        return ReplyAndContinue(list.AddReply(_option, OptionReplyType.Ack));
+        return isLast ? ReplyAndContinue(list.AddReply(_option, OptionReplyType.Ack)) : new ContinueStep(list.Written);
     }
 
     private HandshakeStep HandleOption(ReadOnlySpan<byte> data)

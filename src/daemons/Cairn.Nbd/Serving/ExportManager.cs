@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
@@ -25,6 +26,7 @@ internal sealed class ExportManager(
     LocalWriterRegistry writers, ILogger logger)
 {
     private readonly Lock _lock = new();
+    private readonly SemaphoreSlim _listGate = new(1, 1);
     private readonly Dictionary<(long Pool, string Id, long Snapshot, bool IsReadOnly), Export> _open = [];
 
     /// <summary>Determines which clients may write.</summary>
@@ -127,33 +129,25 @@ internal sealed class ExportManager(
         }
     }
 
-    /// <summary>Lists the exports that this client may use.</summary>
-    public async Task<IReadOnlyList<string>> ListAsync(ClientPermissions? caller, CancellationToken cancellationToken)
+    /// <summary>Lists the exports that this client may use, in pages that are not empty. A page is fetched when it is needed.</summary>
+    public async IAsyncEnumerable<string[]> ListAsync(
+        ClientPermissions? caller, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        List<string> names = [];
         foreach (string pool in allowedExports.Count > 0
             ? allowedExports.Select(static n => n.Pool).Distinct()
             : client.Map.Pools.Values.Select(static p => p.Name))
         {
-            try
+            string after = "";
+            do
             {
-                VolumePool volumes = await VolumePool.OpenAsync(client, pool, cancellationToken).ConfigureAwait(false);
-                await foreach (VolumeInfo volume in volumes.ListAsync(cancellationToken).ConfigureAwait(false))
+                (string[] names, after) = await ListPageAsync(pool, after, caller, cancellationToken).ConfigureAwait(false);
+                if (names.Length > 0)
                 {
-                    if (Allows(caller, volume, Access.Read)
-                        && (allowedExports.Count == 0 || allowedExports.Any(n => n.ToString() == volume.ToString())))
-                    {
-                        names.Add(volume.ToString());
-                    }
+                    yield return names;
                 }
             }
-            catch (CairnException e) when (e.Status is CairnStatus.PermissionDenied or CairnStatus.NoSuchPool)
-            {
-                // The pool no longer exists, or this server has no access to it.
-            }
+            while (after.Length > 0);
         }
-
-        return names;
     }
 
     /// <summary>
@@ -275,6 +269,30 @@ internal sealed class ExportManager(
         catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInvalidated && isNewClient?.Invoke() == true)
         {
             return new Export(await TryOpenAsync(isResuming: false).ConfigureAwait(false)) { ReferenceCount = 1, ResumeRefusal = e };
+        }
+    }
+
+    /// <summary>Fetches one page at a time for all clients, and keeps only its names, because a client may never read them.</summary>
+    private async Task<(string[] Names, string NextId)> ListPageAsync(
+        string pool, string afterId, ClientPermissions? caller, CancellationToken cancellationToken)
+    {
+        await _listGate.WaitAsync(cancellationToken).ConfigureAwait(false);
+        try
+        {
+            VolumePool volumes = await VolumePool.OpenAsync(client, pool, cancellationToken).ConfigureAwait(false);
+            VolumeCommand list = new() { List = new VolumeList { AfterId = afterId } };
+            VolumeReply page = await volumes.SendAsync(default, list, cancellationToken).ConfigureAwait(false);
+            IEnumerable<string> names = page.Volumes.Select(v => VolumeInfo.From(volumes.Context, v.Record))
+                .Where(v => Allows(caller, v, Access.Read)).Select(static v => v.ToString());
+            return ([.. names.Where(name => allowedExports.Count == 0 || allowedExports.Any(n => n.ToString() == name))], page.NextId);
+        }
+        catch (CairnException e) when (e.Status is CairnStatus.PermissionDenied or CairnStatus.NoSuchPool)
+        {
+            return ([], ""); // The pool no longer exists, or this server has no access to it.
+        }
+        finally
+        {
+            _listGate.Release();
         }
     }
 

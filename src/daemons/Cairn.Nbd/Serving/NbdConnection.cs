@@ -171,7 +171,13 @@ internal sealed class NbdConnection(
                         await exportManager.GetExportInfoAsync(find.Name, _caller, find.IncludeSnapshots, cancellationToken).ConfigureAwait(
                             false));
                 default:
-                    return nbdHandshake.OnExportsListed(await exportManager.ListAsync(_caller, cancellationToken).ConfigureAwait(false));
+                    await foreach (string[] page in exportManager.ListAsync(_caller, cancellationToken).ConfigureAwait(false))
+                    {
+                        HandshakeStep part = nbdHandshake.OnExportsListed(page, isLast: false);
+                        await _channel.SendAsync(part.Reply, cancellationToken).ConfigureAwait(false);
+                    }
+
+                    return nbdHandshake.OnExportsListed([]);
             }
         }
         catch (Exception e) when (e is ExportException or CairnException)
