@@ -39,6 +39,22 @@ public sealed class PastTimeParserTests
             ?.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture));
 
     [Theory]
+    [InlineData("2027-10-31 02:30", 1, true)]
+    [InlineData("2027-10-31T02:30:00", 1, true)]
+    [InlineData("2027-10-31 03:30", 2, false)]
+    [InlineData("2027-10-31T02:30+01:00", 1, false)]
+    [InlineData("2h ago", 1, false)]
+    public void A_local_time_is_ambiguous_in_the_hour_in_which_daylight_saving_time_ends(string text, int utcHour, bool expected)
+    {
+        static TimeZoneInfo.TransitionTime On(int month) =>
+            TimeZoneInfo.TransitionTime.CreateFixedDateRule(DateTime.MinValue.AddHours(3), month, 31);
+        TimeZoneInfo.AdjustmentRule summer =
+            TimeZoneInfo.AdjustmentRule.CreateAdjustmentRule(Now.Date, Now.Date.AddYears(9), TimeSpan.FromHours(1), On(3), On(10));
+        TimeZoneInfo zone = TimeZoneInfo.CreateCustomTimeZone("CET", TimeSpan.FromHours(1), "CET", "CET", "CEST", [summer]);
+        Assert.Equal(expected, PastTimeParser.IsAmbiguous(text, new DateTimeOffset(2027, 10, 31, utcHour, 30, 0, TimeSpan.Zero), zone));
+    }
+
+    [Theory]
     [InlineData("")]
     [InlineData("yesterday")]
     [InlineData("2026-01-05")]

@@ -27,6 +27,19 @@ public sealed partial class ReadmeTests
     public void Every_command_in_the_documentation_parses(string command) =>
         Assert.Empty(CommandLine.CreateRootCommand().Parse(command["cairn ".Length..]).Errors.Select(static e => e.Message));
 
+    /// <summary>Without the option, each restart of the NBD server causes I/O errors in the guest.</summary>
+    [Fact]
+    public void Every_virtual_machine_in_the_volume_guide_reconnects()
+    {
+        string[] commands =
+        [
+            .. File.ReadLines(Path.Combine(Repository.Root, "docs/volumes.md"))
+                .Where(static l => l.StartsWith("qemu-system", StringComparison.Ordinal) && l.Contains("nbd", StringComparison.Ordinal)),
+        ];
+        Assert.NotEmpty(commands);
+        Assert.All(commands, static command => Assert.Contains("reconnect-delay=", command, StringComparison.Ordinal));
+    }
+
     [GeneratedRegex("`(cairn [^`]+)`")]
     private static partial Regex QuotedCommandRegex();
 

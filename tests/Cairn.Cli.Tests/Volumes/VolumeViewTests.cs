@@ -8,6 +8,7 @@ public sealed class VolumeViewTests
 {
     private static readonly VolumeInfo Db = new() { Id = "1", Name = "db", Pool = "vms", Size = 4096, ObjectSize = 4 << 20 };
     private static readonly VolumeUser Runner = new("client.a", "host1", "cairn[1]", DateTimeOffset.UnixEpoch, 0, true, true, true);
+    private static readonly VolumeSnapshot Monday = new() { Id = 1, Name = "monday", Volume = Db, Created = DateTimeOffset.UnixEpoch };
 
     [Theory]
     [InlineData(VolumeOperation.None, false, "ok")]
@@ -26,6 +27,20 @@ public sealed class VolumeViewTests
         Assert.Equal("damaged: no parent", VolumeView.GetState(Db with { Damage = "no parent" }, VolumeView.OkState));
         Assert.Equal("waiting: an OSD is full", VolumeView.GetState(Db with { WaitReason = "an OSD is full" }, VolumeView.OkState));
     }
+
+    [Theory]
+    [InlineData(null, "SIZE RETENTION", "4.0 KiB manual")]
+    [InlineData(8192L, "SIZE UNIQUE RETENTION", "4.0 KiB 8.0 KiB manual")]
+    public void The_space_of_snapshots_has_a_column_only_if_it_was_counted(long? held, string header, string row)
+    {
+        using StringWriter output = new();
+        SnapshotView.WriteTable(output, [SnapshotView.From(Monday, held)]);
+        ErrorAssert.Mentions(string.Join(' ', output.ToString().Split(' ', StringSplitOptions.RemoveEmptyEntries)), header, row);
+    }
+
+    [Fact]
+    public void The_result_of_a_restore_has_the_name_that_the_volume_has_afterward() =>
+        Assert.Equal("vms/renamed", RestoreResultView.From(Db with { Name = "renamed", Snapshot = "undo" }, Monday, null).Volume);
 
     [Fact]
     public void Snapshot_times_have_a_zone() => Assert.Matches(@"T\d\d:\d\d:\d\d[+-]\d\d:\d\d$", SnapshotView.FormatLocalTime(1));

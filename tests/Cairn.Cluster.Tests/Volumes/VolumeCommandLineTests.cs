@@ -82,7 +82,7 @@ public sealed class VolumeCommandLineTests(VolumeCluster volumes) : IClassFixtur
         await File.WriteAllBytesAsync(file, image);
         ErrorAssert.Printed(ErrorCode.WrongFileType, (await Cluster.TryCairnAsync("volume", "import", file, "vms/guest")).Error, "--raw");
         ErrorAssert.Printed(ErrorCode.FileCorrupt, (await Cluster.TryCairnAsync("volume", "import-diff", file, "vms/guest")).Error);
-        await Cluster.CairnAsync("volume", "import", file, "vms/guest", "--raw");
+        Assert.DoesNotContain("1 file", await Cluster.CairnAsync("volume", "import", file, "vms/guest", "--raw"), StringComparison.Ordinal);
         ErrorAssert.Mentions(await Cluster.CairnAsync("volume", "export", "vms/guest", file), "replaced");
         Assert.Equal(image, await File.ReadAllBytesAsync(file));
     }

@@ -35,6 +35,11 @@ internal static class PastTimeParser
     public static DateTimeOffset? ParseLenient(string text, DateTimeOffset now) =>
         Parse(text, now) ?? Parse($"{text} 0:00", now) ?? Parse($"{text} {Ago}", now);
 
+    /// <summary>Whether the text has a time of day without a UTC offset, and clocks in this zone showed that time twice.</summary>
+    /// <param name="parsed">The result of <see cref="Parse"/>.</param>
+    public static bool IsAmbiguous(string text, DateTimeOffset parsed, TimeZoneInfo zone) =>
+        zone.IsAmbiguousTime(parsed) && ParseTimeOfDay(text.Trim().Split(' ', 'T', 't')[^1]) is not null;
+
     private static DateTimeOffset ToLocalDateTimeOffset(DateTime time) => new(time, TimeZoneInfo.Local.GetUtcOffset(time));
 
     private static DateTime? ParseDay(string day, DateTimeOffset now)

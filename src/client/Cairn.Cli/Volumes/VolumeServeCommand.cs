@@ -48,6 +48,8 @@ internal static class VolumeServeCommand
             string[] arguments =
             [
                 "cairn-nbd", "--conf", conf, "--id", cli.Config.Entity.Id,
+                .. cli.IsJson ? (string[])["--json"] : [],
+                .. (cli.Get(GlobalOptions.Set) ?? []).SelectMany(static s => new[] { "--set", s }),
                 .. (cli.Get(sockets) ?? []).SelectMany(static s => new[] { "--socket", s }),
                 .. (cli.Get(addresses) ?? []).SelectMany(static a => new[] { "--listen", a }),
                 .. new[] { tls, allowAllLocalUsers, readOnly, shared }.Where(flag => cli.Get(flag)).Select(static flag => flag.Name),

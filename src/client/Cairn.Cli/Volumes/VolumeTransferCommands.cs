@@ -72,12 +72,13 @@ internal static class VolumeTransferCommands
                 cli.Get(path),
                 async (volumes, name) =>
                 {
+                    VolumeInfo imported = null!;
                     TransferView moved = await TransferProgress.RunAsync(
                         cli,
                         name,
                         input is { CanSeek: true, Length: > 0 } ? input.Length : bytes,
-                        count => volumes.Transfer.ImportAsync(name, input, options, count, ct));
-                    Show(cli, moved, $"imported volume {cli.Get(path)}: {moved.Throughput}");
+                        async count => imported = await volumes.Transfer.ImportAsync(name, input, options, count, ct));
+                    Show(cli, moved, $"imported volume {imported}: {moved.Throughput}");
                 },
                 ct);
         });

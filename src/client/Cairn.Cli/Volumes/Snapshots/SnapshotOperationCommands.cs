@@ -32,12 +32,7 @@ internal static class SnapshotOperationCommands
         return restore.WithAction((cli, ct) =>
         {
             SnapshotPath source = cli.Get(path);
-            DateTimeOffset? time = cli.Get(at) is { } text
-                ? PastTimeParser.Parse(text, cli.Time.GetLocalNow())
-                    ?? throw new CliException(
-                        ErrorCode.Usage,
-                        $"invalid time '{text}': expected a value such as \"yesterday 14:00\", \"2026-12-21 14:00\" or \"2h ago\"")
-                : null;
+            DateTimeOffset? time = cli.Get(at) is { } text ? ParseTime(text, cli.Time) : null;
             if (time is null == source.Snapshot is null)
             {
                 throw new CliException(ErrorCode.Usage, "specify either a snapshot (POOL/NAME@SNAPSHOT) or a time (--at)");
@@ -58,7 +53,9 @@ internal static class SnapshotOperationCommands
                         null,
                         async count =>
                             before = await volumes.Snapshots.RestoreAsync(target.Volume, $"{target.Id}", cli.Get(force), count, ct));
-                    RestoreResultView view = new($"{source.Volume}", target.Label, target.Created.ToUnixTimeMilliseconds(), before?.Label);
+                    // The volume may have been renamed in the meantime, and its old name may belong to another one.
+                    RestoreResultView view =
+                        RestoreResultView.From(before?.Volume ?? await volumes.GetAsync(target.Volume, ct), target, before);
                     cli.Show(view, output => output.WriteLine(
                         $"restored volume {view.Volume} to snapshot {view.Snapshot} ({SnapshotView.FormatLocalTime(view.CreatedUnixMs)})"
                         + (before is null || before.Id == target.Id ? "" : $"; to undo, run 'cairn volume restore {before}'")));
@@ -175,11 +172,26 @@ internal static class SnapshotOperationCommands
                 ct);
         });
     }
+
+    private static DateTimeOffset ParseTime(string text, TimeProvider clock)
+    {
+        DateTimeOffset time = PastTimeParser.Parse(text, clock.GetLocalNow()) ?? throw new CliException(
+            ErrorCode.Usage, $"invalid time '{text}': expected a value such as \"yesterday 14:00\", \"2026-12-21 14:00\" or \"2h ago\"");
+        return !PastTimeParser.IsAmbiguous(text, time, clock.LocalTimeZone) ? time : throw new CliException(
+            ErrorCode.Usage,
+            $"the time '{text}' occurred twice, because daylight saving time ended; add the UTC offset, "
+            + $"as in {SnapshotView.FormatLocalTime(time.ToUnixTimeMilliseconds())}");
+    }
 }
 
 /// <summary>The result of a restore, and the snapshot that undoes it.</summary>
 /// <param name="Before">The snapshot of the volume's contents before the restore, or null if it only undid an import.</param>
-internal sealed record RestoreResultView(string Volume, string Snapshot, long CreatedUnixMs, string? Before);
+internal sealed record RestoreResultView(string Volume, string Snapshot, long CreatedUnixMs, string? Before)
+{
+    /// <param name="restored">The volume, or one of its snapshots, as it is named after the restore.</param>
+    public static RestoreResultView From(VolumeInfo restored, VolumeSnapshot target, VolumeSnapshot? before) =>
+        new($"{restored.Pool}/{restored.Name}", target.Label, target.Created.ToUnixTimeMilliseconds(), before?.Label);
+}
 
 /// <summary>A changed range of a volume.</summary>
 /// <param name="Type">"data", or "zero" if the range is no longer allocated.</param>

@@ -24,21 +24,20 @@ internal sealed record SnapshotView(
 
     public string Label => Name.Length > 0 ? Name : $"{Number}";
 
+    /// <summary>Writes a table. The space must have been counted for all of the snapshots or for none.</summary>
     public static void WriteTable(TextWriter output, IReadOnlyList<SnapshotView> snapshots)
     {
-        TextTable table = new TextTable("SNAPSHOT", "NUMBER", "CREATED", "SIZE", "UNIQUE", "RETENTION").AlignRight(1, 3, 4);
+        TextTable table = snapshots.Any(static s => s.Held is not null)
+            ? new TextTable("SNAPSHOT", "NUMBER", "CREATED", "SIZE", "UNIQUE", "RETENTION").AlignRight(1, 3, 4)
+            : new TextTable("SNAPSHOT", "NUMBER", "CREATED", "SIZE", "RETENTION").AlignRight(1, 3);
         foreach (SnapshotView snapshot in snapshots)
         {
             string retention = snapshot.Scheduled ? "scheduled"
                 : snapshot.Clones > 0 ? $"used by {snapshot.Clones} clone(s)"
                 : "manual";
-            table.AddRow(
-                snapshot.Label,
-                $"{snapshot.Number}",
-                FormatLocalTime(snapshot.CreatedUnixMs),
-                UnitFormatter.FormatBytes(snapshot.Size),
-                snapshot.Held is { } held ? UnitFormatter.FormatBytes(held) : "-",
-                retention);
+            string[] unique = snapshot.Held is { } held ? [UnitFormatter.FormatBytes(held)] : [];
+            string size = UnitFormatter.FormatBytes(snapshot.Size);
+            table.AddRow([snapshot.Label, $"{snapshot.Number}", FormatLocalTime(snapshot.CreatedUnixMs), size, .. unique, retention]);
         }
 
         table.Write(output);
