@@ -53,9 +53,12 @@ internal static partial class NbdLog
     [LoggerMessage(5016, LogLevel.Warning, "waiting for the cluster: {Reason}")]
     public static partial void WaitingForCluster(this ILogger logger, string reason);
 
-    [LoggerMessage(5017, LogLevel.Warning, "{Client} has reached its share of connections; a new one waits until another is closed")]
+    [LoggerMessage(5017, LogLevel.Warning, "{Client} has reached its connection limit; new connections wait until one closes")]
     public static partial void ConnectionDelayed(this ILogger logger, string client);
 
     [LoggerMessage(5018, LogLevel.Warning, "{Warning}")]
     public static partial void RunningAsAdministrator(this ILogger logger, string warning);
+
+    [LoggerMessage(5019, LogLevel.Warning, "cannot save the client list: {Reason}; do not rename volumes that clients have open")]
+    public static partial void CannotRecordClients(this ILogger logger, string reason);
 }

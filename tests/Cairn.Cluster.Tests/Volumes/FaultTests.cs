@@ -75,6 +75,20 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await VolumeCluster.RunAsync("nbdsh", "-u", uri, "-c", "h.pwrite(b'o' * 4096, 0)");
     }
 
+    [Fact]
+    public async Task A_virtual_machine_reconnects_to_its_own_volume_after_a_rename()
+    {
+        await volumes.CreateAsync("former", "4M");
+        await using VirtualDisk disk = await VirtualDisk.StartAsync(volumes, "former");
+        await VolumeCluster.RunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 1 0 4k");
+        await volumes.Cluster.CairnAsync("volume", "rename", "vms/former", "latter");
+        await volumes.KillServerAsync();
+        await volumes.StartServerAsync();
+
+        await VolumeCluster.RunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 2 4k 4k");
+        await VolumeCluster.RunAsync("qemu-io", "-f", "raw", volumes.GetUri("latter"), "-c", "read -P 1 0 4k", "-c", "read -P 2 4k 4k");
+    }
+
     /// <summary>As in a live migration, the other host still owns the lock when the virtual machine returns.</summary>
     [Fact]
     public async Task A_writer_returns_to_a_host_whose_server_was_killed_and_restarted()

@@ -124,6 +124,41 @@ public sealed class ExportManagerTests : IAsyncLifetime
         await OpenAsync("data/v");
     }
 
+    [Theory]
+    [InlineData("data/v")]
+    [InlineData("data/v@s")]
+    public async Task A_reconnecting_client_follows_its_volume_through_a_rename(string name)
+    {
+        ExportBinding binding = await ConnectAsync(name);
+        await Pool.RenameAsync("v", "renamed");
+        Assert.Equal(binding, (await ReconnectAsync(binding)).Bind(default, name) with { Version = binding.Version });
+    }
+
+    [Theory]
+    [InlineData("renamed")]
+    [InlineData("removed")]
+    [InlineData("restored")]
+    [InlineData("fenced")]
+    [InlineData("snapshot replaced")]
+    public async Task A_reconnecting_client_never_gets_other_content(string change)
+    {
+        await Pool.Snapshots.CreateAsync("c", "s");
+        ExportBinding binding = await ConnectAsync(change == "snapshot replaced" ? "data/c@s" : "data/c");
+        await (change switch
+        {
+            "renamed" => Pool.RenameAsync("c", "old"),
+            "removed" => Pool.RemoveAsync("c", force: true),
+            "restored" => Pool.Snapshots.RestoreAsync("c", "s", force: true),
+            "fenced" => Pool.FenceAsync("c", "host"),
+            _ => (Task)Pool.Snapshots.RemoveAsync("c", ["s"], force: true),
+        });
+        await (change is "renamed" or "removed" ? Pool.CreateAsync("c", Size) : Task.CompletedTask);
+        await (change is "snapshot replaced" ? Pool.Snapshots.CreateAsync("c", "s") : Task.CompletedTask);
+
+        VolumeException error = await Assert.ThrowsAsync<VolumeException>(() => ReconnectAsync(binding));
+        ErrorAssert.Is(ErrorCode.VolumeInvalidated, error, "restart this client");
+    }
+
     [Fact]
     public async Task A_client_needs_access_to_the_ancestors_of_a_clone_for_as_long_as_it_reads_them()
     {
@@ -149,7 +184,7 @@ public sealed class ExportManagerTests : IAsyncLifetime
         foreach (string name in new[] { "data/v", "data/absent", "data/v@s", "data/v@absent", "absent/v" })
         {
             ExportException error =
-                await Assert.ThrowsAsync<ExportException>(() => _exports.GetExportInfoAsync(name, caller, false, default));
+                await Assert.ThrowsAsync<ExportException>(() => _exports.GetExportInfoAsync(name, caller, false, null, default));
             answers.Add($"{error.Reply}: {error.Message.Replace(name, "", StringComparison.Ordinal)}");
         }
 
@@ -182,7 +217,13 @@ public sealed class ExportManagerTests : IAsyncLifetime
         new(_world.AddClient(), [], isReadOnly: false, isShared: false, "here", new LocalWriterRegistry(), NullLogger.Instance);
 
     private Task<Export> OpenAsync(string name, ClientPermissions? caller = null, bool isNewClient = true) =>
-        _exports.OpenAsync(name, caller, () => isNewClient, default).WaitAsync(Hang.Limit);
+        _exports.OpenAsync(name, caller, () => isNewClient, null, default).WaitAsync(Hang.Limit);
+
+    private async Task<ExportBinding> ConnectAsync(string name) => (await OpenAsync(name)).Bind(default, name);
+
+    /// <summary>The monitors' check is bypassed, as it is after a new client has come and gone.</summary>
+    private Task<Export> ReconnectAsync(ExportBinding binding) =>
+        StartServer().OpenAsync(binding.Name, null, static () => true, binding, default).WaitAsync(Hang.Limit);
 
     private ClientPermissions AddCaller(string osdCaps)
     {

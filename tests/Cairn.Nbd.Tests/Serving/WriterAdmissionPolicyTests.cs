@@ -67,6 +67,20 @@ public sealed class WriterAdmissionPolicyTests
     }
 
     [Fact]
+    public async Task A_process_whose_handle_was_invalidated_may_write_after_it_opens_the_volume_again()
+    {
+        await using VolumeTestContext world = new();
+        WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
+        await using Volume old = await world.CreateAsync(1 << 20);
+        await policy.AdmitAsync(policy.Register(old, static () => New)).WaitAsync(Limit);
+        await world.Pool.ResizeAsync("v", 1 << 19, allowShrink: true, force: true).WaitAsync(Limit);
+        await Assert.ThrowsAsync<VolumeException>(old.RefreshAsync);
+
+        await using Volume volume = await world.Pool.OpenAsync("v").WaitAsync(Limit);
+        await policy.AdmitAsync(policy.Register(volume, static () => New)).WaitAsync(Limit);
+    }
+
+    [Fact]
     public async Task A_volume_is_written_either_by_NBD_clients_or_by_an_attached_device()
     {
         await using VolumeTestContext world = new();

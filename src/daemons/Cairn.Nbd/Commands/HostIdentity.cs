@@ -20,10 +20,10 @@ internal sealed record HostIdentity(string Id, string? Warning)
     public static HostIdentity Select(string host, Func<string, bool> hasKey, bool wasUpgraded)
     {
         // The commands are joined with && because the log puts a message on one line.
-        string create = $"To create client.{host} for the volumes in POOL, run on a host that has the administrator's key:\n"
+        string create = $"To create client.{host} for the volumes in POOL, run these commands on a host that has the administrator's key:\n"
             + $"  cairn auth add client.{host} mon \"profile volumes pool=POOL\" osd \"profile volumes pool=POOL\" &&\n"
             + $"  cairn auth token client.{host}\n"
-            + "Then run on this host, with the token that was printed:\n"
+            + "Then run these commands on this host, replacing TOKEN with the token that was printed:\n"
             + "  cairn auth join TOKEN &&\n"
             + $"  echo CAIRN_ID={host} >>/etc/default/cairn-nbd &&\n"
             + "  systemctl restart cairn-nbd\n"
@@ -31,7 +31,9 @@ internal sealed record HostIdentity(string Id, string? Warning)
         if (wasUpgraded && hasKey("admin"))
         {
             return new HostIdentity(
-                "admin", $"running as client.admin, as before the upgrade; a compromised server would control the cluster. {create}");
+                "admin",
+                "running as client.admin, as before the upgrade; an attacker who compromises cairn-nbd would gain full control of "
+                + $"the cluster. {create}");
         }
 
         return hasKey(host)

@@ -9,7 +9,7 @@ namespace Cairn.Nbd.Devices;
 internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalClientIdSet localClientIds) : IDeviceVolumeProvider
 {
     public Task<Export> OpenAsync(string volume, CancellationToken cancellationToken) =>
-        exportManager.OpenAsync(volume, caller: null, isNewClient: static () => true, cancellationToken);
+        exportManager.OpenAsync(volume, caller: null, isNewClient: static () => true, resumed: null, cancellationToken);
 
     public Task<Export> OpenAsync(DeviceBackendId backend, CancellationToken cancellationToken) =>
         exportManager.OpenAsync(backend.Pool, backend.Id, backend.Snapshot, backend.IsShared, cancellationToken);

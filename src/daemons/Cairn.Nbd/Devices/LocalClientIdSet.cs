@@ -59,5 +59,5 @@ internal sealed class LocalClientIdSet
     }
 
     private static IOException CreateCorruptException(string path) =>
-        new($"{path} is corrupt or is not a regular file of this user. Delete it and attach the volumes with --break-lock");
+        new($"{path} is corrupt or is not a regular file owned by this user. Delete it and attach the volumes with --break-lock");
 }

@@ -4,6 +4,9 @@ using System.Net.Sockets;
 
 namespace Cairn.Nbd.Serving;
 
+/// <summary>A process on this host. The start time, relative to system boot, distinguishes it from others that have had its ID.</summary>
+internal readonly record struct ProcessIdentity(int Id, TimeSpan StartTime);
+
 /// <summary>
 /// Identifies the process at the other end of a local connection. Its start time shows whether it can have used a volume before. A newly
 /// started virtual machine has no stale state, but one that reconnects may.
@@ -32,6 +35,9 @@ internal static class ClientProcess
         connection.GetRawSocketOption(SocketLevel, PeerCredentials, credentials);
         return (BitConverter.ToInt32(credentials), BitConverter.ToUInt32(credentials[sizeof(int)..]));
     }
+
+    /// <returns>Null if the process has exited or is not visible to this one.</returns>
+    public static ProcessIdentity? Identify(int process) => FindStartTime(process) is { } start ? new(process, start) : null;
 
     /// <returns>The start time, or null if the process is on another host or is not visible to this one.</returns>
     public static TimeSpan? FindStartTime(Socket connection)

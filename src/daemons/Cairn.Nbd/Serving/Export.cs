@@ -29,8 +29,11 @@ internal sealed class Export(Volume volume)
 
     public ExportInfo Info => new(volume.Info.ToString(), volume.Size, volume.IsReadOnly);
 
-    /// <summary>Rereads the volume's size after a request beyond its end, because it may have just grown.</summary>
-    public async Task RefreshSizeAsync() => await volume.RefreshAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    public ExportBinding Bind(ProcessIdentity process, string name) =>
+        new(process, name, Pool, volume.Info.Id, volume.Info.SnapshotId, volume.Handle!.OpenedVersion);
+
+    /// <summary>Updates the volume's size and the validity of its handle, if the monitors can be reached.</summary>
+    public async Task TryRefreshAsync() => await volume.RefreshAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     public void SetClosed() => _closed.SetResult();
 }

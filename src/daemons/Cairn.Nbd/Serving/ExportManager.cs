@@ -47,11 +47,12 @@ internal sealed class ExportManager(
     /// <summary>Describes an export without opening it.</summary>
     /// <param name="caller">The authenticated client, or null for a local client.</param>
     /// <param name="includeSnapshots">See <see cref="ExportInfo.Snapshots"/>.</param>
+    /// <param name="resumed">What the client had open under this name, if it is reconnecting.</param>
     /// <exception cref="ExportException">The caller is not allowed to use this export.</exception>
     public async Task<ExportInfo> GetExportInfoAsync(
-        string name, ClientPermissions? caller, bool includeSnapshots, CancellationToken cancellationToken)
+        string name, ClientPermissions? caller, bool includeSnapshots, ExportBinding? resumed, CancellationToken cancellationToken)
     {
-        (VolumePool pool, VolumeInfo info, _) = await FindAsync(name, caller, cancellationToken).ConfigureAwait(false);
+        (VolumePool pool, VolumeInfo info, _) = await FindAsync(name, caller, resumed, cancellationToken).ConfigureAwait(false);
         IReadOnlyList<VolumeSnapshot> snapshots =
             includeSnapshots ? await pool.Snapshots.ListAsync(info, cancellationToken).ConfigureAwait(false) : [];
         return new ExportInfo(info.ToString(), info.Size, IsReadOnly(info, caller))
@@ -65,14 +66,22 @@ internal sealed class ExportManager(
     /// </summary>
     /// <param name="isNewClient">Whether the client is certain not to have used an earlier server. This is expensive to find out.</param>
     /// <inheritdoc cref="GetExportInfoAsync"/>
-    public async Task<Export> OpenAsync(string name, ClientPermissions? caller, Func<bool> isNewClient, CancellationToken cancellationToken)
+    public async Task<Export> OpenAsync(
+        string name, ClientPermissions? caller, Func<bool> isNewClient, ExportBinding? resumed, CancellationToken cancellationToken)
     {
-        (VolumePool pool, VolumeInfo info, bool shares) = await FindAsync(name, caller, cancellationToken).ConfigureAwait(false);
+        (VolumePool pool, VolumeInfo info, bool shares) = await FindAsync(name, caller, resumed, cancellationToken).ConfigureAwait(false);
         Export export = await OpenAsync(pool, info, shares, IsReadOnly(info, caller), isNewClient, cancellationToken).ConfigureAwait(false);
         if (!IsAuthorized(export.Volume, caller))
         {
             await CloseAsync(export).ConfigureAwait(false);
             throw CreateAccessDeniedException($"the parent of '{name}'", caller);
+        }
+
+        if (resumed is { Snapshot: 0 }
+            && export.Volume.Handle!.Record.GetInvalidationReason(resumed.Version, client.Entity, client.HostName) is { } reason)
+        {
+            await CloseAsync(export).ConfigureAwait(false);
+            throw new VolumeException(ErrorCode.VolumeInvalidated, $"{reason}; restart this client");
         }
 
         return export;
@@ -83,11 +92,7 @@ internal sealed class ExportManager(
     /// <exception cref="VolumeNotFoundException">The volume or the snapshot no longer exists, or its content has been replaced.</exception>
     public async Task<Export> OpenAsync(long poolId, string id, long snapshot, bool shares, CancellationToken cancellationToken)
     {
-        string name = client.Map.Pools.GetValueOrDefault(poolId)?.Name
-            ?? throw new VolumeNotFoundException($"pool {poolId} of volume {id} no longer exists", ErrorCode.PoolNotFound);
-        VolumePool pool = await VolumePool.OpenAsync(client, name, cancellationToken).ConfigureAwait(false);
-        VolumeInfo info = await GetInfoAsync(pool, VolumeReference.FromId(id), snapshot == 0 ? null : $"{snapshot}", cancellationToken)
-            .ConfigureAwait(false);
+        (VolumePool pool, VolumeInfo info) = await FindByIdAsync(poolId, id, snapshot, cancellationToken).ConfigureAwait(false);
         try
         {
             return await OpenAsync(pool, info, shares, IsReadOnly(info, null), isNewClient: null, cancellationToken).ConfigureAwait(false);
@@ -320,7 +325,7 @@ internal sealed class ExportManager(
 
     /// <summary>Resolves an export's name. A caller without access does not learn whether it exists.</summary>
     private async Task<(VolumePool Pool, VolumeInfo Info, bool Shares)> FindAsync(
-        string name, ClientPermissions? caller, CancellationToken cancellationToken)
+        string name, ClientPermissions? caller, ExportBinding? resumed, CancellationToken cancellationToken)
     {
         ExportName? wanted = name.Length == 0 && allowedExports.Count == 1 ? allowedExports[0] : ExportName.Parse(name);
         string? volume = wanted?.ToString().Split('@')[0]; // Access to a volume includes its snapshots.
@@ -333,9 +338,7 @@ internal sealed class ExportManager(
 
         try
         {
-            VolumePool pool = await VolumePool.OpenAsync(client, found.Pool, cancellationToken).ConfigureAwait(false);
-            string[] parts = found.Volume.Split('@', 2);
-            VolumeInfo info = await GetInfoAsync(pool, parts[0], parts.ElementAtOrDefault(1), cancellationToken).ConfigureAwait(false);
+            (VolumePool pool, VolumeInfo info) = await ResolveAsync(found, resumed, cancellationToken).ConfigureAwait(false);
             return Allows(caller, info, Access.Read)
                 ? (pool, info, isShared || found.IsShared || offered.Any(static n => n.IsShared))
                 : throw CreateAccessDeniedException($"'{name}'", caller);
@@ -344,6 +347,38 @@ internal sealed class ExportManager(
         {
             throw CreateAccessDeniedException($"'{name}'", caller);
         }
+    }
+
+    /// <summary>
+    /// A client that reconnects follows its volume through a rename. If another volume has taken the name, it is unknown which of the two
+    /// the client means, since it might be opening a new disk.
+    /// </summary>
+    private async Task<(VolumePool, VolumeInfo)> ResolveAsync(ExportName name, ExportBinding? resumed, CancellationToken cancellationToken)
+    {
+        try
+        {
+            VolumePool pool = await VolumePool.OpenAsync(client, name.Pool, cancellationToken).ConfigureAwait(false);
+            string[] parts = name.Volume.Split('@', 2);
+            VolumeInfo info = await GetInfoAsync(pool, parts[0], parts.ElementAtOrDefault(1), cancellationToken).ConfigureAwait(false);
+            return resumed is null || (info.PoolId, info.Id, info.SnapshotId) == (resumed.Pool, resumed.Id, resumed.Snapshot)
+                ? (pool, info)
+                : throw new VolumeException(
+                    ErrorCode.VolumeInvalidated,
+                    $"'{name}' no longer refers to the volume or snapshot that this client opened; restart this client");
+        }
+        catch (CairnException e) when (resumed is not null && e is VolumeNotFoundException or PoolNotFoundException)
+        {
+            return await FindByIdAsync(resumed.Pool, resumed.Id, resumed.Snapshot, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<(VolumePool, VolumeInfo)> FindByIdAsync(long poolId, string id, long snapshot, CancellationToken cancellationToken)
+    {
+        string name = client.Map.Pools.GetValueOrDefault(poolId)?.Name
+            ?? throw new VolumeNotFoundException($"pool {poolId} of volume {id} no longer exists", ErrorCode.PoolNotFound);
+        VolumePool pool = await VolumePool.OpenAsync(client, name, cancellationToken).ConfigureAwait(false);
+        string? label = snapshot == 0 ? null : $"{snapshot}";
+        return (pool, await GetInfoAsync(pool, VolumeReference.FromId(id), label, cancellationToken).ConfigureAwait(false));
     }
 
     private bool IsReadOnly(VolumeInfo volume, ClientPermissions? caller) =>

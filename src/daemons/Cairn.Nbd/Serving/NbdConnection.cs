@@ -18,16 +18,19 @@ namespace Cairn.Nbd.Serving;
 /// <param name="socket">The socket, which this connection owns.</param>
 /// <param name="loop">The event loop that serves both the socket and the cluster's replies.</param>
 /// <param name="identity">The server's TLS identity, or null for a connection without TLS.</param>
+/// <param name="reconnects">The registry of a Unix socket, or null for TCP.</param>
 /// <param name="ticket">The connection's place within the limits, which this connection owns.</param>
 internal sealed class NbdConnection(
-    Socket socket, EventLoop loop, EntityIdentity? identity, ExportManager exportManager, RequestBudget budget,
-    ConnectionLimiter.Ticket ticket, ILogger logger)
+    Socket socket, EventLoop loop, EntityIdentity? identity, ExportManager exportManager, ReconnectRegistry? reconnects,
+    RequestBudget budget, ConnectionLimiter.Ticket ticket, ILogger logger)
 {
     private readonly string _client = socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
     private readonly bool _isLocal = socket.RemoteEndPoint is not IPEndPoint { Address: var address } || IPAddress.IsLoopback(address);
     private IByteChannel _channel = identity is null ? new LoopChannel(socket, loop) : new SocketChannel(socket);
     private ClientPermissions? _caller;
     private Export? _export;
+    private string _exportName = "";
+    private ExportBinding? _binding;
     private ClientUsage? _usage;
 
     /// <summary>Whether the connection ended without the client requesting it, so that the client may reconnect and resume.</summary>
@@ -53,6 +56,12 @@ internal sealed class NbdConnection(
         }
         finally
         {
+            // During a shutdown, the file may already belong to the next server.
+            if (_binding is not null && !stopping.IsCancellationRequested)
+            {
+                reconnects!.Remove(_binding, _mayReconnect);
+            }
+
             _channel.Dispose();
             ticket.Dispose();
             if (_export is { } export)
@@ -79,7 +88,7 @@ internal sealed class NbdConnection(
             share,
             () => exportManager.IsAuthorized(export.Volume, _caller),
             () => exportManager.WriterAdmissionPolicy.AdmitAsync(client),
-            OnLockLost);
+            OnLockLostAsync);
         // On shutdown, reading stops, but requests that were already received are completed.
         using (stopping.UnsafeRegister(static s => ShutdownReceive((Socket)s!), socket))
         {
@@ -98,13 +107,17 @@ internal sealed class NbdConnection(
 
     /// <summary>
     /// Disconnects a client that wrote to a volume that another process has taken over. An idle client is left connected, because a virtual
-    /// machine that has migrated to another host may migrate back.
+    /// machine that has migrated to another host may migrate back. So is one whose handle is invalid: it gets errors until it disconnects.
     /// </summary>
-    private void OnLockLost(string reason)
+    private async Task OnLockLostAsync(string reason)
     {
-        _mayReconnect = true;
-        logger.WriteRejected(_export!.Volume.Info.ToString(), reason);
-        ShutdownReceive(socket);
+        await _export!.TryRefreshAsync().ConfigureAwait(false);
+        if (_export.Volume.Handle?.Error is null)
+        {
+            _mayReconnect = true;
+            logger.WriteRejected(_export.Volume.Info.ToString(), reason);
+            ShutdownReceive(socket);
+        }
     }
 
     /// <returns>The negotiated options and the reader, or null if the client disconnected.</returns>
@@ -124,6 +137,10 @@ internal sealed class NbdConnection(
             if (step is StartTransmissionStep)
             {
                 _usage = await ticket.AdmitAsync().ConfigureAwait(false);
+                if (FindProcess() is { } process)
+                {
+                    reconnects!.Add(_binding = _export!.Bind(process, _exportName));
+                }
             }
 
             if (!step.Reply.IsEmpty)
@@ -158,18 +175,11 @@ internal sealed class NbdConnection(
             switch (lookup)
             {
                 case FindExportStep { IsForTransmission: true } use:
-                    if (_export is { } previous)
-                    {
-                        _export = null;
-                        await exportManager.CloseAsync(previous).ConfigureAwait(false);
-                    }
-
-                    _export = await exportManager.OpenAsync(use.Name, _caller, IsNewProcess, cancellationToken).ConfigureAwait(false);
-                    return nbdHandshake.OnExportFound(_export.Info);
+                    return nbdHandshake.OnExportFound(await OpenAsync(use.Name, cancellationToken).ConfigureAwait(false));
                 case FindExportStep find:
-                    return nbdHandshake.OnExportFound(
-                        await exportManager.GetExportInfoAsync(find.Name, _caller, find.IncludeSnapshots, cancellationToken).ConfigureAwait(
-                            false));
+                    return nbdHandshake.OnExportFound(await exportManager
+                        .GetExportInfoAsync(find.Name, _caller, find.IncludeSnapshots, FindInterrupted(find.Name), cancellationToken)
+                        .ConfigureAwait(false));
                 default:
                     await foreach (string[] page in exportManager.ListAsync(_caller, cancellationToken).ConfigureAwait(false))
                     {
@@ -189,6 +199,25 @@ internal sealed class NbdConnection(
                 e.Message);
         }
     }
+
+    private async Task<ExportInfo> OpenAsync(string name, CancellationToken cancellationToken)
+    {
+        if (_export is { } previous)
+        {
+            _export = null;
+            await exportManager.CloseAsync(previous).ConfigureAwait(false);
+        }
+
+        _export = await exportManager.OpenAsync(name, _caller, IsNewProcess, FindInterrupted(name), cancellationToken)
+            .ConfigureAwait(false);
+        _exportName = name;
+        return _export.Info;
+    }
+
+    private ProcessIdentity? FindProcess() =>
+        reconnects is null ? null : ClientProcess.Identify(ClientProcess.GetCredentials(socket).Process);
+
+    private ExportBinding? FindInterrupted(string name) => FindProcess() is { } process ? reconnects!.FindInterrupted(process, name) : null;
 
     private bool IsNewProcess() => ClientProcess.FindStartTime(socket) > ClientProcess.OwnStartTime;
 

@@ -51,13 +51,15 @@ internal sealed class NbdServer(
     private async Task AcceptLoopAsync(Socket listening, CancellationToken stopping)
     {
         logger.Listening(listening.LocalEndPoint!.ToString()!);
+        ReconnectRegistry? reconnects =
+            listening.AddressFamily == AddressFamily.Unix ? new(listening.LocalEndPoint.ToString()!, logger) : null;
         using (listening)
         {
             while (!stopping.IsCancellationRequested)
             {
                 try
                 {
-                    StartConnection(await listening.AcceptAsync(stopping).ConfigureAwait(false), stopping);
+                    StartConnection(await listening.AcceptAsync(stopping).ConfigureAwait(false), reconnects, stopping);
                 }
                 catch (OperationCanceledException)
                 {
@@ -73,7 +75,7 @@ internal sealed class NbdServer(
         }
     }
 
-    private void StartConnection(Socket socket, CancellationToken stopping)
+    private void StartConnection(Socket socket, ReconnectRegistry? reconnects, CancellationToken stopping)
     {
         if (socket.LocalEndPoint is IPEndPoint)
         {
@@ -93,7 +95,7 @@ internal sealed class NbdServer(
         }
 
         NbdConnection connection = new(
-            socket, EventLoop.GetNextClientLoop(), requiresTls ? identity : null, exportManager, budget, ticket, logger);
+            socket, EventLoop.GetNextClientLoop(), requiresTls ? identity : null, exportManager, reconnects, budget, ticket, logger);
         // This also ends a send to a peer that does not read, and frees the descriptor before the next connection is accepted.
         ticket.HandshakeCanceled.Register(connection.Abort);
         Task running = Task.Run(() => connection.RunAsync(stopping), CancellationToken.None);

@@ -7,7 +7,7 @@ namespace Cairn.Nbd.Serving;
 
 /// <summary>Executes a connection's requests on the volume and sends the replies.</summary>
 internal sealed class RequestExecutor(
-    ReplySender sender, Export export, NegotiatedOptions negotiatedOptions, Func<Task>? admit, Action<string>? onLockLost)
+    ReplySender sender, Export export, NegotiatedOptions negotiatedOptions, Func<Task>? admit, Func<string, Task>? onLockLost)
 {
     /// <summary>A client that needs more extents sends another query.</summary>
     public const int MaxExtents = 1024;
@@ -102,9 +102,9 @@ internal sealed class RequestExecutor(
             // The payload is left to the garbage collector, because it may still be in use.
             (NbdError error, string reason) = MapError(e);
             SendStatusReply(request, reserved, error, reason);
-            if (e is VolumeLockException)
+            if (e is VolumeLockException && onLockLost is not null)
             {
-                onLockLost?.Invoke(reason);
+                await onLockLost(reason).ConfigureAwait(false);
             }
         }
         finally

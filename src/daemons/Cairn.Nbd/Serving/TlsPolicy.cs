@@ -23,7 +23,7 @@ internal readonly record struct TlsPolicy(bool IsAlwaysRequired, bool AllowsAllL
             throw new ConfigException(
                 ErrorCode.Usage,
                 $"cannot listen on {local} without TLS: every local user could read and write all exported volumes; "
-                + "use --socket PATH or --tls, or accept this with --allow-all-local-users");
+                + "use --socket PATH or --tls, or pass --allow-all-local-users to accept this risk");
         }
     }
 

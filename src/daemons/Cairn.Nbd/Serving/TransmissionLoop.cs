@@ -1,5 +1,4 @@
 using System.Buffers;
-using Cairn.Client;
 using Cairn.Messaging.DataPlane;
 using Cairn.Nbd.Protocol;
 
@@ -19,7 +18,7 @@ internal sealed class TransmissionLoop(
     RequestBudget.Share budget,
     Func<bool> isAuthorized,
     Func<Task>? admit = null,
-    Action<string>? onLockLost = null)
+    Func<string, Task>? onLockLost = null)
 {
     private readonly RequestExecutor _executor = new(sender, export, negotiatedOptions, admit, onLockLost);
 
@@ -116,15 +115,7 @@ internal sealed class TransmissionLoop(
         NbdError error = request.Validate(export.Volume.Size, export.Volume.IsReadOnly, negotiatedOptions);
         if (error != NbdError.None && request.Validate(long.MaxValue, export.Volume.IsReadOnly, negotiatedOptions) == NbdError.None)
         {
-            try
-            {
-                await export.RefreshSizeAsync().ConfigureAwait(false);
-            }
-            catch (CairnException)
-            {
-                return error; // Use the previously known size.
-            }
-
+            await export.TryRefreshAsync().ConfigureAwait(false); // The volume may have just grown.
             error = request.Validate(export.Volume.Size, export.Volume.IsReadOnly, negotiatedOptions);
         }
 

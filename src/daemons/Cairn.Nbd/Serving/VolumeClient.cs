@@ -13,6 +13,9 @@ internal sealed class VolumeClient(Volume volume, Func<TimeSpan?> findStartTime)
     /// <summary>The identity of the volume. Its ID is unique only within its pool.</summary>
     public (long Pool, string Id) VolumeId => (volume.Info.PoolId, volume.Info.Id);
 
+    /// <summary>Whether another writer has displaced the client. After a forced change, it may open the volume again instead.</summary>
+    public bool IsDisplaced => volume.Lost.IsCompleted && volume.Handle?.Error is null;
+
     /// <summary>The start time of the client's process, or null if it is unknown.</summary>
     public TimeSpan? StartTime => _startTime.Value;
 }

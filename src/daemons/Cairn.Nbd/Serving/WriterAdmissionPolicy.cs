@@ -55,7 +55,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
                 && _admitted.Any(other => other.Volume == client.Volume && other.StartTime != client.StartTime))
             {
                 throw new VolumeLockException(
-                    $"volume {client.Volume.Info} has a strict lock, which another process on this host holds",
+                    $"volume {client.Volume.Info} has a strict lock, which is held by another process on this host",
                     code: ErrorCode.VolumeInUse);
             }
 
@@ -70,7 +70,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     {
         writers.RemoveClient(client);
         (long, string) volume = client.VolumeId;
-        bool isStale = client.Volume.Lost.IsCompleted;
+        bool isStale = client.IsDisplaced;
         // There is almost never anything to add or remove, and then the process need not be identified.
         TimeSpan? start = isStale || FindStaleProcesses(volume).Length > 0 ? client.StartTime : null;
         lock (_lock)
@@ -112,7 +112,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         TimeSpan[] disconnected;
         lock (_lock)
         {
-            connected = [.. _clients.Where(c => c.VolumeId == volume && c.Volume.Lost.IsCompleted)];
+            connected = [.. _clients.Where(c => c.VolumeId == volume && c.IsDisplaced)];
             disconnected = [.. _stale.Where(o => o.Volume == volume).Select(static o => o.Start)];
         }
 

@@ -1,0 +1,118 @@
+using System.Globalization;
+using System.Text;
+using Cairn.Linux;
+using Microsoft.Extensions.Logging;
+using Microsoft.Win32.SafeHandles;
+
+namespace Cairn.Nbd.Serving;
+
+/// <summary>What a local process has opened under an export name.</summary>
+/// <param name="Snapshot">The snapshot ID, or 0 for the live volume.</param>
+/// <param name="Version">The version of the volume's record when it was opened.</param>
+internal sealed record ExportBinding(ProcessIdentity Process, string Name, long Pool, string Id, long Snapshot, ulong Version);
+
+/// <summary>
+/// Records the connections to one Unix socket in a file beside it. NBD has no session ID: a client reconnects by name, which may refer to
+/// other content by then. With this record, it gets what it had open or an error, even from the next server. Thread-safe.
+/// </summary>
+/// <remarks>The file is not synced, because the clients do not survive a crash of the host either.</remarks>
+internal sealed class ReconnectRegistry
+{
+    private static readonly string BootId = File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim();
+
+    private readonly Lock _lock = new();
+    private readonly string _path;
+    private readonly ILogger _logger;
+    private readonly List<ExportBinding> _connected = [];
+    private readonly List<ExportBinding> _interrupted = [];
+    private bool _isSaveFailing;
+
+    /// <summary>Loads the connections of the previous server, all of which have been interrupted.</summary>
+    public ReconnectRegistry(string socketPath, ILogger logger)
+    {
+        // The directory is the administrator's choice, and may be a symbolic link such as /var/run.
+        _path = Path.Join(Path.GetDirectoryName(Path.GetFullPath(socketPath)), ".", Path.GetFileName(socketPath) + ".clients");
+        _logger = logger;
+        using SafeFileHandle? file = UntrustedFile.TryOpenOwn(_path);
+        using StreamReader? reader = file is null ? null : new StreamReader(new FileStream(file, FileAccess.Read));
+        _interrupted.AddRange((reader?.ReadToEnd() ?? "").Split('\n').Select(Parse).OfType<ExportBinding>());
+    }
+
+    /// <summary>Returns what the process had open under this name when it lost its connection, or null if it is not reconnecting.</summary>
+    public ExportBinding? FindInterrupted(ProcessIdentity process, string name)
+    {
+        lock (_lock)
+        {
+            return _interrupted.FindLast(b => b.Process == process && b.Name == name);
+        }
+    }
+
+    /// <summary>Records a connection. Call this before the client learns that the export is open.</summary>
+    public void Add(ExportBinding binding)
+    {
+        lock (_lock)
+        {
+            _interrupted.RemoveAll(b => b.Process == binding.Process && b.Name == binding.Name);
+            _connected.Add(binding);
+            Save();
+        }
+    }
+
+    /// <param name="mayReconnect">Whether the server has ended the connection, so that the client may return.</param>
+    public void Remove(ExportBinding binding, bool mayReconnect)
+    {
+        lock (_lock)
+        {
+            _connected.Remove(binding);
+            _interrupted.AddRange(mayReconnect ? [binding] : []);
+            Save();
+        }
+    }
+
+    private static string Format(ExportBinding b) => string.Create(
+        CultureInfo.InvariantCulture,
+        $"{BootId} {b.Process.Id} {b.Process.StartTime.Ticks} {b.Pool} {b.Id} {b.Snapshot} {b.Version} {Uri.EscapeDataString(b.Name)}\n");
+
+    /// <returns>Null if the line is from before a reboot, or is invalid.</returns>
+    private static ExportBinding? Parse(string line) =>
+        line.Split(' ') is [var boot, var processId, var start, var poolId, var id, var snapshotId, var opened, var name] && boot == BootId
+        && int.TryParse(processId, out int process) && long.TryParse(start, out long ticks) && long.TryParse(poolId, out long pool)
+        && long.TryParse(snapshotId, out long snapshot) && ulong.TryParse(opened, out ulong version)
+            ? new ExportBinding(new(process, new TimeSpan(ticks)), Uri.UnescapeDataString(name), pool, id, snapshot, version)
+            : null;
+
+    private void Save()
+    {
+        _interrupted.RemoveAll(static b => ClientProcess.Identify(b.Process.Id) != b.Process);
+        try
+        {
+            string temporaryPath = _path + ".new";
+            File.Delete(_connected.Count + _interrupted.Count == 0 ? _path : temporaryPath);
+            if (_connected.Count + _interrupted.Count > 0)
+            {
+                FileStreamOptions options = new()
+                {
+                    Mode = FileMode.CreateNew, Access = FileAccess.Write, UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
+                };
+                using (FileStream file = new(temporaryPath, options))
+                {
+                    file.Write(Encoding.ASCII.GetBytes(string.Concat(_interrupted.Concat(_connected).Select(Format))));
+                }
+
+                File.Move(temporaryPath, _path, overwrite: true);
+            }
+
+            _isSaveFailing = false;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The monitors' less exact check still applies, so this is not a reason to refuse service.
+            if (!_isSaveFailing)
+            {
+                _logger.CannotRecordClients(e.Message);
+            }
+
+            _isSaveFailing = true;
+        }
+    }
+}
