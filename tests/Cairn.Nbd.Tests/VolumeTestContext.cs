@@ -51,7 +51,7 @@ internal sealed class VolumeTestContext : IAsyncDisposable
     /// <summary>The pool "data", once <see cref="CreateAsync"/> has been called.</summary>
     public VolumePool Pool { get; private set; } = null!;
 
-    public FakeObjects Objects { get; } = new();
+    public InMemoryPrimary Objects { get; } = new();
 
     /// <summary>Selects the requests that the OSDs never answer.</summary>
     public Func<OsdOp, bool> IsIgnored { get; set; } = static _ => false;

@@ -85,7 +85,7 @@ public sealed class TransferTests : IAsyncDisposable
         Assert.NotEqual("", await RunAsync("get", "-r", downloaded));
         Assert.All(["a", "a/b"], directory => Assert.Equal("0700", Convert.ToString((int)GetMode(directory) & 0x1FF, 8).PadLeft(4, '0')));
 
-        await _world.Cluster.Pool.RemoveAsync("a/b/file");
+        await _world.Cluster.Pool.OperateAsync("a/b/file", new ObjectOperation().RemoveXattr("striper.layout").Remove());
         await _world.Cluster.Pool.WriteFullAsync("a/b/file", "text"u8.ToArray());
         Assert.Equal("", await RunAsync("get", "-r", downloaded));
         Assert.All(["a", "a/b"], directory => Assert.Equal(File.GetUnixFileMode(downloaded), GetMode(directory)));

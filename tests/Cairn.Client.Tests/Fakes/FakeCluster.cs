@@ -38,7 +38,7 @@ internal sealed partial class FakeCluster : IAsyncDisposable
     /// <summary>The clock of the client and the OSDs.</summary>
     public LaterClock Clock { get; } = new();
 
-    public FakeObjects Objects { get; } = new();
+    public InMemoryPrimary Objects { get; } = new();
 
     public ImmutableArray<FakeOsd> Osds { get; private set; }
 

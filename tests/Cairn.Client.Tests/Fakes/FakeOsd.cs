@@ -52,13 +52,13 @@ internal enum FakeOsdAction
 /// </summary>
 internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
 {
-    private readonly FakeObjects _objects;
+    private readonly InMemoryPrimary _objects;
     private readonly DataListener _listener;
     private readonly OsdId _id;
     private readonly SemaphoreSlim _arrivals = new(0);
     private readonly Dictionary<(PgId, ObjectId?), uint> _backoffs = [];
 
-    public FakeOsd(int id, FakeObjects objects, DataPlaneOptions options)
+    public FakeOsd(int id, InMemoryPrimary objects, DataPlaneOptions options)
     {
         _id = new OsdId(id);
         _objects = objects;

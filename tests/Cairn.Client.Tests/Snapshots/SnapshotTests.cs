@@ -29,7 +29,8 @@ public sealed class SnapshotTests
         await pool.RestoreAsync("changed", first.Id).WaitAsync(WaitTimeout);
         await pool.RestoreAsync("new", first.Id).WaitAsync(WaitTimeout);
         Assert.Equal("1"u8.ToArray(), await pool.ReadAsync("changed").WaitAsync(WaitTimeout));
-        Assert.Empty(await pool.ListChangesAsync(first.Id).ToListAsync());
+        await Assert.ThrowsAsync<ObjectNotFoundException>(() => pool.ReadAsync("new").WaitAsync(WaitTimeout));
+        Assert.Equal(["changed"], await pool.ListChangesAsync(first.Id).ToListAsync()); // OSDs compare versions, not contents.
 
         await pool.RemoveSnapshotsAsync([first.Id, 999]).WaitAsync(WaitTimeout);
         Assert.Empty(pool.GetSnapshots());

@@ -54,7 +54,14 @@ public class StripedObjectTests
             MemoryStream downloaded = new();
             Assert.Equal(objects, (await stored.DownloadToAsync(downloaded)).ObjectCount);
             Assert.Equal(file, downloaded.ToArray());
-            Assert.Equal(objects == 1 ? file : file[..ObjectSize], await cluster.Pool.ReadAsync("file"));
+            if (objects == 1)
+            {
+                Assert.Equal(file, await cluster.Pool.ReadAsync("file"));
+            }
+            else
+            {
+                await Assert.ThrowsAsync<StripedFileException>(() => cluster.Pool.ReadAsync("file"));
+            }
         }
     }
 
@@ -390,7 +397,8 @@ public class StripedObjectTests
         await using FakeCluster cluster = new();
         StripedObject striped = new(cluster.Pool, "file");
         await striped.UploadAsync(new MemoryStream(Bytes(3 * ObjectSize, 1)));
-        await cluster.Pool.WriteFullAsync("file", new byte[3]);
+        byte[]? layout = await cluster.Pool.GetXattrAsync("file", "striper.layout");
+        await cluster.Pool.OperateAsync("file", new ObjectOperation().WriteFull(new byte[3]).SetXattr("striper.layout", layout));
         MemoryStream downloaded = new();
         CairnException e = await Assert.ThrowsAsync<CairnException>(() => striped.DownloadToAsync(downloaded));
         Assert.Equal(CairnStatus.IoError, e.Status);
