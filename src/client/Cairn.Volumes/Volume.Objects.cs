@@ -124,10 +124,11 @@ public sealed partial class Volume
     private async ValueTask PunchHoleAsync(long offset, long length, bool isHint = false)
     {
         // A volume may end in the middle of an object. A range that reaches that end covers the rest of the object, so the object can be
-        // removed. If the volume grows in the meantime, a write beyond the old end has to wait.
+        // removed. If the volume grows in the meantime, a write beyond the old end has to wait. The other writers of a shared volume
+        // would not wait, and may already know a larger size.
         long end = offset + length;
         long objectEnd = CountObjects(end) << _shift;
-        bool reachesEnd = end >= Size;
+        bool reachesEnd = end >= Size && !IsShared;
         Writing.WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, (reachesEnd ? objectEnd : end) - offset);
         try
         {

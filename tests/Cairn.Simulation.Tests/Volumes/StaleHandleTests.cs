@@ -52,6 +52,35 @@ public sealed class StaleHandleTests
     }
 
     [Fact]
+    public void A_shared_writer_that_zeroes_up_to_the_former_end_keeps_what_another_has_written_beyond_it()
+    {
+        Volume volume = null!;
+        Run(_stale, async pool =>
+        {
+            volume = await pool.OpenSharedAsync(await pool.CreateAsync("v", Block, ObjectBytes));
+            await volume.WriteAsync(0, new byte[] { 1 });
+        });
+        _stale.Freeze();
+        Run(_other, async pool =>
+        {
+            await using Volume grown = await pool.OpenSharedAsync(await pool.ResizeAsync("v", 2 * Block));
+            await grown.WriteAsync(Block, new byte[] { 7 });
+        });
+
+        _stale.Start(async () =>
+        {
+            Assert.Equal(Block, volume.Size);
+            await volume.WriteZeroesAsync(0, Block);
+        });
+        _stale.Thaw();
+        Run(_stale, static _ => Task.CompletedTask);
+
+        byte[] data = new byte[Block + 1];
+        Run(_other, async pool => await (await pool.OpenAsync("v", readOnly: true)).ReadAsync(0, data));
+        Assert.Equal((0, 7), (data[0], data[Block]));
+    }
+
+    [Fact]
     public void An_owner_whose_lock_was_broken_does_not_read_zeros_after_a_restore()
     {
         Volume volume = null!;
