@@ -50,7 +50,8 @@ public sealed partial record Scenario
             },
             Workload = new VolumeWorkload(
                 hosts: (int)random.NextInRange(2, 3), meanGapUs: random.NextInRange(700_000, 1_500_000) * (isLong ? 2 : 1),
-                hasSecondPool: random.NextBool(0.4), hasFullDisks: faults.Any(static f => f is FullDiskFault)),
+                hasSecondPool: random.NextBool(0.4), hasFullDisks: faults.Any(static f => f is FullDiskFault),
+                hasServers: random.NextBool(0.35)),
             Faults = faults,
             FaultsUs = (limits.Seconds ?? (isLong ? 60 : 18)) * 1_000_000L,
         };

@@ -11,6 +11,8 @@ internal sealed class BlockVersion(long started, long tag, SnapshotModel? origin
 
     public SnapshotModel? Origin => origin;
 
+    public bool IsShared => writer?.IsShared == true;
+
     /// <summary>See <see cref="VolumeHistory.Period"/>.</summary>
     public int Period => writer?.Period ?? period;
 

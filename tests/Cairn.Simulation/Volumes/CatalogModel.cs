@@ -85,6 +85,10 @@ internal sealed class CatalogModel
     private static SnapshotModel FindSnapshot(VolumeHistory volume, string label) =>
         volume.Snapshots.Last(s => s.Name == label || s.Id.ToString(CultureInfo.InvariantCulture) == label);
 
+    /// <summary>Returns the handles that have acquired the lock and have not been displaced. They may have been closed since.</summary>
+    private static HandleModel[] GetOwners(VolumeHistory volume) =>
+        [.. volume.Handles.Where(static h => h is { Period: < int.MaxValue, Displaced: null })];
+
     private VolumeHistory Find(VolumeTarget target) => Volumes.Single(
         v => v.Pool == target.Pool && (target.Id.Length > 0 ? v.Id == target.Id : v.Name == target.Name && !v.IsRemoved));
 
@@ -107,6 +111,10 @@ internal sealed class CatalogModel
 
     private bool IsUndisturbed(ClientProcess process) =>
         process is { IsRunning: true, IsFrozen: false } && NowUs - _disturbedUs.GetValueOrDefault(process, -RecoveryUs) > RecoveryUs;
+
+    /// <summary>Whether the monitors must regard the handle as open.</summary>
+    private bool MustCount(HandleModel handle) => handle.IsInUse && (handle.DroppedUs is not { } droppedUs
+        || (NowUs - droppedUs > RecoveryUs && IsUndisturbed(handle.Process) && !(handle.HasExpired && handle.Snapshot is not null)));
 
     private void OnCommitted(Change change, ChangeResult result, Func<MonitorState> getState)
     {
@@ -136,7 +144,7 @@ internal sealed class CatalogModel
         else if (change.SnapshotsDue is not null)
         {
             MonitorState state = getState();
-            Volumes.ForEach(v => AddNewSnapshot(v, state));
+            Volumes.ForEach(v => AddNewSnapshot(v, state, isScheduled: true));
         }
     }
 
@@ -148,6 +156,8 @@ internal sealed class CatalogModel
             case { Update: { } update }:
                 volume.Name = update.HasName ? update.Name : volume.Name;
                 volume.Size = update.HasSize ? Blocks.Count((long)update.Size) : volume.Size;
+                volume.HasStrictLock = update.HasStrictLock ? update.StrictLock : volume.HasStrictLock;
+                volume.HadStrictLock |= volume.HasStrictLock;
                 break;
             case { Remove: not null }:
                 Remove(process, volume, command.Force);
@@ -157,11 +167,14 @@ internal sealed class CatalogModel
                 break;
             case { Open.HasOpenedVersion: true }:
                 Array.ForEach(own, static h => h.DroppedUs = null);
+                DropPredecessors(process, volume, command.Open.Endpoint);
                 break;
             case { Open: { } open }:
                 SnapshotModel? opened = command.Snapshot.Length > 0 ? FindSnapshot(volume, command.Snapshot) : null;
                 RequireWhole(opened is null ? volume : null, "opened");
-                volume.Handles.Add(new HandleModel(process, command.Handle, volume, opened, NowUs) { IsWritable = open.Writable });
+                DropPredecessors(process, volume, open.Endpoint);
+                volume.Handles.Add(
+                    new(process, command.Handle, volume, opened, NowUs) { IsWritable = open.Writable, Endpoint = open.Endpoint });
                 break;
             case { Close: not null }:
                 Array.ForEach(own, static h => h.IsInUse = false);
@@ -192,6 +205,11 @@ internal sealed class CatalogModel
                 break;
         }
     }
+
+    /// <summary>Only one server listens at an endpoint, so the monitors presume that the others there are dead.</summary>
+    private void DropPredecessors(ClientProcess process, VolumeHistory volume, string endpoint) =>
+        volume.Handles.FindAll(h => endpoint.Length > 0 && h.Endpoint == endpoint && h.Process != process)
+            .ForEach(h => h.DroppedUs = NowUs);
 
     private VolumeHistory Create(ClientProcess process, VolumeCommand command, string id)
     {
@@ -299,7 +317,7 @@ internal sealed class CatalogModel
     }
 
     /// <summary>Adds the snapshot that the monitors have just created, if any.</summary>
-    private SnapshotModel? AddNewSnapshot(VolumeHistory volume, MonitorState state)
+    private SnapshotModel? AddNewSnapshot(VolumeHistory volume, MonitorState state, bool isScheduled = false)
     {
         ulong id = state.Map!.GetSnapshots(volume.Pool, VolumeNamespace.GetName(volume.Id)).Newest;
         if (id <= (volume.Snapshots.LastOrDefault()?.Id ?? 0))
@@ -309,7 +327,8 @@ internal sealed class CatalogModel
 
         RequireWhole(volume, "snapshotted by the monitors");
         _simCluster.Trace($"model {_clock}: the monitors created snapshot {id} of {volume}");
-        return new SnapshotModel(volume, id, Tick(), []) { Name = state.Volumes.Find(new(volume.Pool, volume.Id))!.GetSnapshot(id).Name };
+        string name = state.Volumes.Find(new(volume.Pool, volume.Id))!.GetSnapshot(id).Name;
+        return new SnapshotModel(volume, id, Tick(), []) { Name = name, IsScheduled = isScheduled };
     }
 
     private void RequireWhole(VolumeHistory? volume, string verb)
@@ -324,9 +343,7 @@ internal sealed class CatalogModel
     {
         foreach (HandleModel handle in volume.Handles.Where(h => h.Invalidated is null && predicate(h)))
         {
-            bool counts = handle.DroppedUs is not { } droppedUs
-                || (NowUs - droppedUs > RecoveryUs && IsUndisturbed(handle.Process) && !(handle.HasExpired && handle.Snapshot is not null));
-            if (!isForced && handle.IsInUse && counts && handle.Process != process)
+            if (!isForced && MustCount(handle) && handle.Process != process)
             {
                 Report("an open volume is not destroyed without force", $"client.{process.Number} has invalidated {handle}");
             }
@@ -344,15 +361,16 @@ internal sealed class CatalogModel
             return;
         }
 
-        // The owner is presumed dead, so its process counts again only after its next heartbeat.
-        ClientProcess? owner = volume.Handles.Where(static h => h.Period < int.MaxValue).MaxBy(static h => h.Period)?.Process;
-        volume.Handles.FindAll(h => h.IsWritable && h.Process == owner).ForEach(h => h.DroppedUs = NowUs);
-        DisplaceOwner(process, volume);
+        // The owners are presumed dead, so their processes count again only after their next heartbeat.
+        HandleModel[] owners = GetOwners(volume);
+        volume.Handles.FindAll(h => h.IsWritable && owners.Any(o => o.Process == h.Process)).ForEach(h => h.DroppedUs = NowUs);
+        volume.LockBreaks++;
+        Displace(process, owners);
     }
 
-    private void DisplaceOwner(ClientProcess process, VolumeHistory volume)
+    private void Displace(ClientProcess process, IEnumerable<HandleModel> owners)
     {
-        foreach (HandleModel owner in volume.Handles.Where(static h => h is { Period: < int.MaxValue, Displaced: null }))
+        foreach (HandleModel owner in owners)
         {
             owner.Displaced = (Tick(), NowUs, process);
             _simCluster.Coverage.Count("path", owner is { IsInUse: true, Invalidated: null } ? "volume taken over" : "volume locked again");
@@ -372,9 +390,23 @@ internal sealed class CatalogModel
         }
 
         // The acquisition is repeated if its reply was lost.
-        handle.Period = int.MaxValue;
-        DisplaceOwner(process, volume);
+        (handle.Period, handle.IsShared) = (int.MaxValue, acquire.Shared);
+        ILookup<bool, HandleModel> owners = GetOwners(volume).ToLookup(h => h.IsShared && handle.IsShared && h.Endpoint != handle.Endpoint);
+        (HandleModel[] joined, HandleModel[] displaced) = ([.. owners[true]], [.. owners[false]]);
+        if (volume.HasStrictLock && displaced.FirstOrDefault(
+            h => h is { Invalidated: null, RunsJob: false } && MustCount(h) && h.Process.HostName != process.HostName) is { } holder)
+        {
+            Report("a strict lock is not taken over", $"{handle} has taken it from {holder}");
+        }
+
+        if (joined.Any(static h => h is { IsInUse: true, Invalidated: null }))
+        {
+            _simCluster.Coverage.Count("volume", "shared writer joined");
+        }
+
+        Displace(process, displaced);
         (handle.Period, handle.Displaced, handle.WritesFailFrom) = (++volume.Period, null, BlockVersion.Never);
+        handle.OldestPeriod = joined.Select(static h => h.Period).Append(handle.Period).Min();
         Changed?.Invoke(process, volume);
     }
 

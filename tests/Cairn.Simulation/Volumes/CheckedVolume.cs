@@ -36,6 +36,8 @@ internal sealed class CheckedVolume
     /// <summary>The size in blocks, as far as the product knows it.</summary>
     public int Size => Blocks.Count(_volume.Size);
 
+    public bool IsShared => _volume.IsShared;
+
     public bool HasFailed { get; private set; }
 
     /// <returns>The tags, or null if the read has failed.</returns>
@@ -128,6 +130,38 @@ internal sealed class CheckedVolume
         _model.Report("a write belongs to one period of ownership", $"an OSD has executed a write of {Handle}");
     }
 
+    /// <summary>Continues for a guest whose server was killed, as the NBD server does.</summary>
+    /// <returns>False if the guest must be restarted, because its view of the volume is stale.</returns>
+    public async Task<bool> ResumeAsync(HandleModel previous)
+    {
+        bool IsExcused() => Handle.Volume.LockBreaks > previous.LockBreaks;
+        if (previous.Invalidated is { By: var changer } && changer != Handle.Invalidated?.By && !IsExcused())
+        {
+            _model.Report("a guest does not resume after a forced change", $"{Handle} has resumed {previous}");
+        }
+
+        if (!previous.HasWritten)
+        {
+            return true;
+        }
+
+        if (!await TryAsync(
+            "resumed lock",
+            () => _volume.AcquireLockAsync(state => state.TakenOverEndpoints.Contains(Handle.Endpoint) ? "taken over" : null),
+            mayFail: () => previous.Displaced is not null || previous.Invalidated is not null || Handle.Displaced is not null))
+        {
+            return false;
+        }
+
+        if (!IsExcused() && Handle.Volume.Handles.Find(
+            h => h.HasWritten && h.Period > previous.Period && h.Period < Handle.Period && !(h.IsShared && previous.IsShared)) is { } other)
+        {
+            _model.Report("a guest does not resume after a takeover", $"{Handle} has resumed {previous}, although {other} has written");
+        }
+
+        return true;
+    }
+
     public async Task CloseAsync()
     {
         Handle.IsInUse = false;
@@ -212,8 +246,9 @@ internal sealed class CheckedVolume
         if (!Handle.HasWritten)
         {
             Handle.HasWritten = true;
-            Handle.Volume.CompleteTakeover(now, Handle.Period);
-            Handle.Volume.Handles.FindAll(h => h.Period < Handle.Period).ForEach(h => h.WritesFailFrom = Math.Min(h.WritesFailFrom, now));
+            Handle.Volume.CompleteTakeover(now, Handle.OldestPeriod);
+            Handle.Volume.Handles.FindAll(h => h.Period < Handle.OldestPeriod)
+                .ForEach(h => h.WritesFailFrom = Math.Min(h.WritesFailFrom, now));
         }
     }
 
@@ -221,6 +256,7 @@ internal sealed class CheckedVolume
     private async Task<bool> TryAsync(string kind, Func<Task> operation, Func<bool>? mayFail = null)
     {
         _model.Operations++;
+        bool needsLock = Handle is { IsWritable: true, Period: int.MaxValue };
         try
         {
             await operation();
@@ -232,8 +268,9 @@ internal sealed class CheckedVolume
             HasFailed = true;
             Trace($"{kind} failed: {e.Message}");
             _simCluster.Coverage.Count("volume", $"{kind} failed: {(e as CairnException)?.Code ?? "closed"}");
+            bool isRefused = needsLock && Handle.Volume.HadStrictLock && (e as VolumeLockException)?.Reason == ErrorCode.VolumeInUse;
             if (Handle is { IsInUse: true, Invalidated: null } and not { HasExpired: true, Snapshot: not null }
-                && mayFail?.Invoke() != true)
+                && !isRefused && mayFail?.Invoke() != true)
             {
                 _model.Report("a valid handle does not fail", $"the {kind} on {Handle} failed: {e}");
             }

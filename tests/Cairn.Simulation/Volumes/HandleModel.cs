@@ -18,7 +18,14 @@ internal sealed class HandleModel(ClientProcess process, ulong number, VolumeHis
     /// <summary>The size in blocks when it was opened.</summary>
     public int Size { get; } = snapshot?.Size ?? volume.Size;
 
+    /// <summary>See <see cref="VolumeHistory.LockBreaks"/>, as of when it was opened.</summary>
+    public int LockBreaks { get; } = volume.LockBreaks;
+
     public bool IsWritable { get; init; }
+
+    public bool IsShared { get; set; }
+
+    public string Endpoint { get; init; } = "";
 
     public bool RunsJob { get; init; }
 
@@ -35,6 +42,9 @@ internal sealed class HandleModel(ClientProcess process, ulong number, VolumeHis
 
     /// <summary>The period in which it acquired the lock.</summary>
     public int Period { get; set; } = int.MaxValue;
+
+    /// <summary>The oldest period whose writer may still write beside it. That is its own, unless it has joined shared writers.</summary>
+    public int OldestPeriod { get; set; }
 
     public bool HasWritten { get; set; }
 

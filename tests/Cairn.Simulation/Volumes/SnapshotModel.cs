@@ -33,6 +33,9 @@ internal sealed class SnapshotModel
     /// <summary>Whether it must exist until an administrator removes it.</summary>
     public bool IsPermanent { get; set; }
 
+    /// <summary>Whether a schedule created it, in which case it does not order the writes of shared writers.</summary>
+    public bool IsScheduled { get; init; }
+
     public bool IsRemoved { get; set; }
 
     /// <summary>No write that was sent after this time is in it.</summary>
@@ -56,7 +59,7 @@ internal sealed class SnapshotModel
 
         _values[block] = value;
         return (candidates is [{ Origin: { } origin }] ? origin.Observe(block, value) : null)
-            ?? AdvanceInstant(candidates.Min(static v => v.Started));
+            ?? (IsScheduled && candidates.Exists(static v => v.IsShared) ? null : AdvanceInstant(candidates.Min(static v => v.Started)));
     }
 
     public override string ToString() => $"snapshot {Id} of {Volume}";

@@ -84,6 +84,7 @@ internal sealed class VolumeAdministrator(VolumeWorld world, SeededRandom random
         bool isUnfinished = world.Cluster.Monitor.State.Volumes.Find(new(target.Pool, target.Id))?.Record.Job is not null;
         (_, string name, Func<VolumeAdministrator, Task> run) = isUnfinished && random.NextBool(0.5)
             ? (0, "resume", _ => ResumeAsync(world, process, target, random.NextBool(0.3), _force))
+            : world.HasServers && random.NextBool(0.12) ? (0, "set lock", static a => a.SetLockModeAsync())
             : Commands[random.Pick(Choices)];
         world.Cluster.Trace($"client.{process.Number}: {name} {target}{(_force ? " --force" : "")}");
         try
@@ -207,6 +208,9 @@ internal sealed class VolumeAdministrator(VolumeWorld world, SeededRandom random
         VolumeReference id = VolumeReference.FromId(removed.Id);
         await (random.NextBool(0.3) ? trash.PurgeAsync(id) : trash.RestoreAsync(id, random.NextBool(0.3) ? PickName() : null));
     }
+
+    private Task<VolumeInfo> SetLockModeAsync() =>
+        _pool.UpdateAsync(_reference, new VolumeSettings { HasStrictLock = random.NextBool(0.8) });
 
     private async Task BreakLockAsync()
     {

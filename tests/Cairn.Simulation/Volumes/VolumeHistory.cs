@@ -18,6 +18,14 @@ internal sealed class VolumeHistory(long pool, string id, string name)
     /// <summary>Increases whenever the lock is acquired, or a command replaces content.</summary>
     public int Period { get; set; }
 
+    public bool HasStrictLock { get; set; }
+
+    /// <summary>Whether it has ever had a strict lock.</summary>
+    public bool HadStrictLock { get; set; }
+
+    /// <summary>The number of break-lock commands. Each of them may allow stale guests to resume.</summary>
+    public int LockBreaks { get; set; }
+
     public bool IsRemoved { get; set; }
 
     /// <summary>Whether an import or a restore has begun and not finished.</summary>

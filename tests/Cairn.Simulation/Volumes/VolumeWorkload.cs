@@ -15,7 +15,7 @@ namespace Cairn.Simulation.Volumes;
 /// pairs, and are killed or frozen at a random step.
 /// </summary>
 /// <param name="meanGapUs">The mean time between two commands.</param>
-public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool, bool hasFullDisks) : IWorkload
+public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool, bool hasFullDisks, bool hasServers) : IWorkload
 {
     /// <summary>The processes that will be interrupted, with the number of commands that each completes before.</summary>
     private readonly Dictionary<ClientProcess, int> _stepsLeft = [];
@@ -31,7 +31,7 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
 
     public void Start(SimCluster simCluster, SeededRandom random, long pool, long untilUs)
     {
-        (_world, _random) = (new VolumeWorld(simCluster, untilUs, hasFullDisks), random);
+        (_world, _random) = (new VolumeWorld(simCluster, untilUs, hasFullDisks, hasServers), random);
         World.Model.Changed += OnChanged;
         if (hasSecondPool)
         {
@@ -40,7 +40,7 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
 
         for (int i = 0; i < hosts; i++)
         {
-            World.Hosts.Add(new GuestHost(World, random.Fork(), VolumeWorld.GetHostName(i)));
+            World.Hosts.Add(new GuestHost(World, random.Fork(), i));
             World.Hosts[i].Start();
         }
 

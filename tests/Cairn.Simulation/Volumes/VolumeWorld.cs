@@ -9,7 +9,10 @@ namespace Cairn.Simulation.Volumes;
 
 /// <summary>What the hosts and administrators of a volume workload share.</summary>
 /// <param name="UntilUs">The time after which no new command or operation starts.</param>
-internal sealed record VolumeWorld(SimCluster Cluster, long UntilUs, bool HasFullDisks)
+/// <param name="HasServers">
+/// Whether writers have the endpoint of a server and resume after it has been restarted, may be shared, and meet strict locks.
+/// </param>
+internal sealed record VolumeWorld(SimCluster Cluster, long UntilUs, bool HasFullDisks, bool HasServers)
 {
     /// <summary>Longer than the monitors keep the handles of a silent process.</summary>
     private const long LongFreezeUs = 43_000_000;
