@@ -101,9 +101,30 @@ public sealed class CatalogBackupTests
         ulong opened = Ok(_world.Open("v")).OpenedVersion;
         Recover(MonitorState.Empty);
         _world.Load(directory);
+        _world.Advance(60);
 
         Ok(_world.Begin("v", VolumeJobKind.Restore, "s"));
         ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.Acquire(_world["v"].Key, new Caller(9, "host9"), opened));
+    }
+
+    [Fact]
+    public void After_the_loss_of_the_monitors_a_volume_does_not_count_as_closed_until_its_clients_could_have_returned()
+    {
+        Ok(_world.Create("v"));
+        Ok(_world.Snapshot("v", "s"));
+        Ok(_world.Update("v", new VolumeUpdate { StrictLock = true }));
+        ulong opened = Ok(_world.Open("v")).OpenedVersion;
+        Ok(_world.Acquire(_world["v"].Key, Caller.Admin, opened));
+        Dictionary<string, byte[]> directory = _world.Save(Vms);
+        Recover(MonitorState.Empty);
+        _world.Load(directory);
+
+        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Remove("v"));
+        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Begin("v", VolumeJobKind.Restore, "s"));
+        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.RemoveSnapshot("v", "s"));
+        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Acquire(_world["v"].Key, new Caller(9, "host9"), opened));
+        _world.Advance(60);
+        Ok(_world.Remove("v"));
     }
 
     [Fact]

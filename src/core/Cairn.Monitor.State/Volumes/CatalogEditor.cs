@@ -9,8 +9,8 @@ using Cairn.Monitor.State.Namespaces;
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// A transaction on the catalog and the map. Nothing reaches the draft until <see cref="Run"/> has succeeded, so a refused command changes
-/// nothing, however far its handler got.
+/// A transaction on the catalog and the map. Changes are applied to the draft only if <see cref="Run"/> succeeds, so a refused command has
+/// no effect, even if its handler has already made changes.
 /// </summary>
 internal sealed class CatalogEditor : CatalogView
 {
@@ -62,7 +62,7 @@ internal sealed class CatalogEditor : CatalogView
 
     public void SetLock(NamespaceState state) => Map = Map.WithNamespace(state, Draft.NextEpoch);
 
-    /// <summary>Makes OSDs reject the reads of every handle until it has been checked again.</summary>
+    /// <summary>Makes the OSDs reject each client's reads until the client has revalidated its handle.</summary>
     public void FenceReaders(CatalogVolume volume) =>
         Map = Map with { VolumeFences = Map.VolumeFences!.Add(Draft.NextEpoch, volume.Key.Namespace) };
 
@@ -83,8 +83,8 @@ internal sealed class CatalogEditor : CatalogView
     }
 
     /// <summary>
-    /// Counts an owner whose lock has just been broken as evicted, so that the caller waits for its lease. Its tombstone has no endpoint,
-    /// and has the cluster time of the break.
+    /// Counts an owner whose lock has just been broken as evicted, so that the caller waits for the owner's lease to expire. The owner's
+    /// tombstone has no endpoint, and records the cluster time at which the lock was broken.
     /// </summary>
     public void CountBrokenLock(CatalogVolume volume)
     {
@@ -103,7 +103,7 @@ internal sealed class CatalogEditor : CatalogView
     }
 
     /// <summary>Drops handles, and removes the temporary snapshots that they own.</summary>
-    /// <param name="mayReconnect">Whether the clients of a server may return, in which case its handle is kept as a tombstone.</param>
+    /// <param name="mayReconnect">Whether a server's clients may reconnect. If so, the server's handle is kept as a tombstone.</param>
     public CatalogVolume DropHandles(CatalogVolume volume, Func<VolumeHandle, bool> predicate, bool mayReconnect = false)
     {
         VolumeHandle[] dropped = [.. volume.Handles.Where(predicate)];
@@ -115,14 +115,24 @@ internal sealed class CatalogEditor : CatalogView
         return RemoveSnapshots(volume, [.. dropped.Where(static h => h.OwnsSnapshot).Select(static h => h.Snapshot)]);
     }
 
+    public bool IsInGracePeriod(long pool) => Draft.ClockMs < Catalog.Pools.GetValueOrDefault(pool)?.GraceEndsMs;
+
+    /// <summary>Requires that the catalog lists every handle in the pool. Clients retry the command until it does.</summary>
+    public void RequireKnownUsers(long pool) => VolumeRefusedException.ThrowIf(
+        IsInGracePeriod(pool)
+            ? $"the monitors have just been recovered and are waiting for the clients of pool '{GetPoolName(pool)}'; try again shortly"
+            : null,
+        ErrorCode.VolumeCatalogLoading);
+
     /// <summary>Requires that none of these handles is open, unless the caller forces the change.</summary>
     /// <param name="action">The refused action, such as "remove volume 'vms/db'".</param>
     public void RequireClosed(CatalogVolume volume, Func<VolumeHandle, bool> predicate, bool force, string action)
     {
+        RequireKnownUsers(volume.Pool);
         VolumeHandle[] users = [.. GetUsers(volume).Where(predicate)];
         if (users.Length > 0 && !force)
         {
-            // The client retries for a moment if only jobs are in the way, because a dead one expires within seconds.
+            // If only jobs have the volume open, the client retries briefly, because a killed job's handle expires within seconds.
             throw new VolumeRefusedException(
                 users.All(static h => h.RunsJob) ? ErrorCode.VolumeBusy : ErrorCode.VolumeInUse,
                 $"cannot {action}: it is open on {FormatUsers(users)}; close it, or use --force to disconnect it");
@@ -144,7 +154,7 @@ internal sealed class CatalogEditor : CatalogView
             GetPool(pending.Id);
         }
 
-        // A damaged clone cannot be read anyway, and nothing could remove the members of a forged cycle otherwise.
+        // Ignore damaged clones, which are unreadable anyway, and clones in a forged parent cycle, which could otherwise never be removed.
         CatalogVolume[] clones =
         [
             .. snapshots.SelectMany(s => Catalog.GetChildren(s.Volume, s.Snapshot)).Where(c => c.Pool != exceptInPool)
@@ -158,9 +168,9 @@ internal sealed class CatalogEditor : CatalogView
             throw new VolumeRefusedException(
                 ErrorCode.VolumeHasClones,
                 $"cannot {action}: cloned volumes depend on it: {FormatList(names, clones.Length)}. Flatten them with "
-                    + "'cairn volume flatten', and remove any snapshots of them that were taken before they were flattened"
+                    + "'cairn volume flatten', and remove any of their snapshots that were taken before flattening"
                     + (clones.Any(static c => c.Record.Trash is not null)
-                        ? ". Purge those in the trash with 'cairn volume trash purge', or restore them first"
+                        ? ". Clones in the trash must first be restored, or purged with 'cairn volume trash purge'"
                         : ""));
         }
     }
@@ -204,7 +214,7 @@ internal sealed class CatalogEditor : CatalogView
         return Prune(Put(volume with { Snapshots = volume.Snapshots.RemoveRange(snapshots) }));
     }
 
-    /// <summary>Drops the sizes of removed snapshots, and the parent link if only they needed it.</summary>
+    /// <summary>Drops the sizes of removed snapshots, and the parent link if only those snapshots needed it.</summary>
     public CatalogVolume Prune(CatalogVolume volume)
     {
         (VolumeRecord pruned, SnapshotSet live) = (volume.Record.Clone(), GetSnapshots(volume));
@@ -212,7 +222,7 @@ internal sealed class CatalogEditor : CatalogView
         return pruned.Equals(volume.Record) ? volume : Update(volume, r => SizeHistory.Prune(r, live));
     }
 
-    /// <summary>Marks the pool's volume directory as the monitors', once every OSD that is up would enforce that.</summary>
+    /// <summary>Marks the pool's volume directory as owned by the monitors. Every OSD that is up must support this.</summary>
     public void ClaimDirectory(long pool)
     {
         if (!Map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog))

@@ -17,13 +17,16 @@ public static class CatalogLoader
 {
     private const int VolumesPerChange = 500;
 
-    /// <summary>Handles may have been opened at versions that were lost with the monitors, and later versions must be higher.</summary>
+    /// <summary>Long enough for clients to reconnect and send a heartbeat. See <see cref="PoolCatalog.GraceEndsMs"/>.</summary>
+    private const long GraceMs = 15_000;
+
+    /// <summary>Added to the loaded version, so that new versions exceed any that clients saw before the monitors were lost.</summary>
     private const ulong MaxLostVersions = 1_000_000;
 
-    /// <summary>Clients could write any version. Later ones must neither overflow nor fail the validation of the directory.</summary>
+    /// <summary>Caps the version, which a client may have forged, so that later versions cannot overflow or fail validation.</summary>
     private const ulong MaxLoadedVersion = 1UL << 56;
 
-    /// <summary>Whether the monitors can take over now. An OSD that is down and out, or has never started, does not count.</summary>
+    /// <summary>Whether the monitors can take over the catalog. OSDs that are down and out, or never started, are ignored.</summary>
     public static bool CanEnable(OsdMap map, uint featureLevel, Func<OsdId, OsdRecord> getRecord) =>
         map.VolumeFences is null && featureLevel >= FeatureGates.VolumeCatalog
         && Enumerable.Range(0, map.Osds.Length).All(i => map.Osds[i] is not { UpFrom.Value: > 0, Destroyed: false } osd
@@ -130,7 +133,12 @@ public static class CatalogLoader
         PoolCatalog loaded = editor.Catalog.Pools[load.Pool];
         IEnumerable<ulong> versions = loaded.Volumes.Values.Select(static v => Math.Max(v.Record.Version, v.Record.ValidFrom));
         ulong version = load.Last ? MaxLostVersions + versions.Append(load.Version).Append(old.Version).Max() : 0;
-        loaded = loaded.WithVersion(version) with { IsLoaded = load.Last, IsMigrating = loaded.IsMigrating && !load.Last };
+        loaded = loaded.WithVersion(version) with
+        {
+            IsLoaded = load.Last,
+            IsMigrating = loaded.IsMigrating && !load.Last,
+            GraceEndsMs = loaded.IsMigrating || loaded.Volumes.IsEmpty ? 0 : draft.ClockMs + GraceMs,
+        };
         editor.EditCatalog(c => c.WithPool(load.Pool, _ => loaded));
         if (load.Last)
         {
@@ -150,7 +158,7 @@ public static class CatalogLoader
             command.NamespaceRestore is { } restore ? new NamespaceName { Pool = restore.Pool, Namespace = restore.Namespace } : null,
         ];
         return names.Any(n => n is not null && VolumeNamespace.IsVolume(n.Namespace) && draft.Volumes.Pools.ContainsKey(n.Pool))
-            ? ChangeResult.Refused(ErrorCode.UpgradeRequired, "the monitors manage the volumes of this pool; upgrade this client")
+            ? ChangeResult.Refused(ErrorCode.UpgradeRequired, "volumes in this pool are managed by the monitors; upgrade this client")
             : null;
     }
 
@@ -158,7 +166,7 @@ public static class CatalogLoader
         map.Namespaces.Keys.Concat(map.Snapshots.Keys).Concat(map.SnapshotSchedules.Keys).Where(n => n.Pool == pool).Distinct()
             .Select(VolumeKey.FromNamespace).OfType<VolumeKey>();
 
-    /// <summary>Adds a volume with its state in the map. An interrupted rename or a forged entry may have left two with one name.</summary>
+    /// <summary>Adds a volume with its state in the map. An interrupted rename or a forged entry may have duplicated its name.</summary>
     private static void Add(CatalogEditor editor, CatalogVolume volume)
     {
         VolumeRecord record = volume.Record.Clone();
@@ -175,7 +183,7 @@ public static class CatalogLoader
         }
         else if (record.Trash is { } trash)
         {
-            // The cluster clock of rebuilt monitors may be far ahead of the one that this time refers to.
+            // The cluster clock of rebuilt monitors may be far ahead of the clock that the purge time was based on.
             trash.PurgeAtMs = Math.Max(trash.PurgeAtMs, editor.Draft.ClockMs + (long)VolumeTrashHandler.DefaultRetentionMs);
         }
 

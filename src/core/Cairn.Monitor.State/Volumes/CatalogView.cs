@@ -46,7 +46,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         : Catalog.Pools.GetValueOrDefault(pool) is { IsLoaded: true } loaded ? loaded
         : throw new VolumeRefusedException(
             ErrorCode.VolumeCatalogLoading,
-            $"the monitors are still loading the volumes of pool '{GetPoolName(pool)}'; run 'cairn health detail' for the reason");
+            $"the monitors are still loading the volumes of pool '{GetPoolName(pool)}'; run 'cairn health detail' for details");
 
     /// <param name="id">The volume ID, or null for the pool as a whole.</param>
     public bool Allows(VolumeAccess needed, long pool, string? id) => _caps.GetVolumeAccess(GetPoolName(pool), id) >= needed;
@@ -91,7 +91,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
             : throw new VolumeRefusedException(ErrorCode.SnapshotNotFound, $"volume '{GetPath(volume)}' has no snapshot '{label}'");
     }
 
-    /// <summary>Returns the handles that count. A writer of an older release has none, and counts until its lock is broken.</summary>
+    /// <summary>Returns the open handles. A writer of an older release has no handle, but is included until its lock is broken.</summary>
     public IEnumerable<VolumeHandle> GetUsers(CatalogVolume volume) => volume.LiveHandles.Concat(
         GetLock(volume).Writers.Where(static w => !w.HasHandle).Select(static w => new VolumeHandle
         {
@@ -104,7 +104,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
     /// <summary>Follows the parent links of a volume.</summary>
     /// <param name="snapshot">The snapshot that is read, or 0 for the current content.</param>
-    /// <returns>All ancestors, how many of them that content depends on, and why it cannot be read, if so.</returns>
+    /// <returns>All ancestors, the number of them that the content depends on, and the reason if the content is unreadable.</returns>
     public (List<CatalogVolume> All, int Needed, string Damage) GetAncestors(CatalogVolume volume, ulong snapshot = 0)
     {
         List<CatalogVolume> all = [];
@@ -133,7 +133,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         (List<CatalogVolume> ancestors, int needed, string damage) = GetAncestors(volume, snapshot);
         if (damage.Length > 0 && (ancestors.LastOrDefault() ?? volume).Record.Parent is { } link && Map.Pools.ContainsKey(link.Pool))
         {
-            GetPool(link.Pool); // The parent may only be unknown so far.
+            GetPool(link.Pool); // The parent may only appear to be missing because its pool's catalog is not loaded yet.
         }
 
         VolumeRefusedException.ThrowIf(
@@ -158,7 +158,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         }
     }
 
-    /// <summary>Returns what is unfinished about a volume, and the command that completes it.</summary>
+    /// <summary>Describes a volume's unfinished job, including the command that completes the job.</summary>
     public string DescribeJob(CatalogVolume volume)
     {
         (VolumeJob job, string path) = (volume.Record.Job ?? new VolumeJob { Kind = VolumeJobKind.Shrink }, GetPath(volume));

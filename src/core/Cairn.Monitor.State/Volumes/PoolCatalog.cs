@@ -3,7 +3,7 @@ using Cairn.Maps.Volumes;
 
 namespace Cairn.Monitor.State.Volumes;
 
-/// <summary>The volumes of one pool, including its trash. Its indexes make the cost of a command independent of their number.</summary>
+/// <summary>The volumes of one pool, including its trash. Its indexes make the cost of a command independent of the volume count.</summary>
 public sealed record PoolCatalog
 {
     private const int MaxJournalEntries = 4096;
@@ -15,6 +15,12 @@ public sealed record PoolCatalog
 
     /// <summary>Whether the volume directory that is being loaded was written by clients.</summary>
     public bool IsMigrating { get; init; }
+
+    /// <summary>
+    /// The cluster time at which the grace period after a monitor recovery ends. The volume directory has no handles, so until clients have
+    /// registered theirs again, a volume may be open although the catalog does not show it.
+    /// </summary>
+    public long GraceEndsMs { get; init; }
 
     /// <summary>Increases with every change that the volume directory stores.</summary>
     public ulong Version { get; init; }

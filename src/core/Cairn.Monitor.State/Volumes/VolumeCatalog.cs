@@ -5,7 +5,7 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// All volumes of the cluster, and who has them open. It is part of the replicated state but not of the map, so its size does not affect
+/// All volumes of the cluster, and their open handles. It is part of the replicated state but not of the map, so its size does not affect
 /// OSDs or clients. The map has only what OSDs enforce: writers, snapshot IDs, purges and recent fences.
 /// </summary>
 public sealed record VolumeCatalog
@@ -41,15 +41,19 @@ public sealed record VolumeCatalog
 
     internal static VolumeCatalog FromWire(MonitorSnapshot snapshot) => snapshot.Catalogs.Aggregate(
         snapshot.Volumes.Aggregate(Empty, static (catalog, volume) => catalog.With(CatalogVolume.FromWire(volume))),
-        static (catalog, pool) =>
-            catalog.WithPool(pool.Pool, p => p.WithVersion(pool.Version) with { IsLoaded = pool.Loaded, IsMigrating = pool.Migrating }));
+        static (catalog, pool) => catalog.WithPool(pool.Pool, p => p.WithVersion(pool.Version) with
+        {
+            IsLoaded = pool.Loaded, IsMigrating = pool.Migrating, GraceEndsMs = pool.GraceEndsMs,
+        }));
 
     internal void WriteTo(MonitorSnapshot snapshot)
     {
         foreach ((long id, PoolCatalog pool) in Pools)
         {
-            snapshot.Catalogs.Add(
-                new PoolCatalogState { Pool = id, Version = pool.Version, Loaded = pool.IsLoaded, Migrating = pool.IsMigrating });
+            snapshot.Catalogs.Add(new PoolCatalogState
+            {
+                Pool = id, Version = pool.Version, Loaded = pool.IsLoaded, Migrating = pool.IsMigrating, GraceEndsMs = pool.GraceEndsMs,
+            });
             snapshot.Volumes.AddRange(pool.Volumes.Values.Select(static v => v.ToWire()));
         }
     }

@@ -73,7 +73,7 @@ internal static class VolumeCommandHandler
     /// <summary>Requires that the record has room for another change of size.</summary>
     public static void RequireSizeHistoryCapacity(CatalogView view, CatalogVolume volume) => VolumeRefusedException.ThrowIf(
         volume.Record.SizeHistory.Count >= MaxSizeHistory
-            ? $"the snapshots of volume '{view.GetPath(volume)}' already have {MaxSizeHistory} different sizes; remove some first"
+            ? $"volume '{view.GetPath(volume)}' already has snapshots of {MaxSizeHistory} different sizes; remove some snapshots first"
             : null,
         ErrorCode.LimitExceeded);
 
@@ -100,7 +100,7 @@ internal static class VolumeCommandHandler
         RequireUnusedName(editor, pool, name);
         VolumeRefusedException.ThrowIf(
             volumes.Volumes.Count >= MaxVolumes
-                ? $"pool '{editor.GetPoolName(pool)}' already has {MaxVolumes} volumes, including its trash"
+                ? $"pool '{editor.GetPoolName(pool)}' already has {MaxVolumes} volumes, including those in the trash"
                 : null,
             ErrorCode.LimitExceeded);
         VolumeRecord record = command.Volumes is [_, var parent]
@@ -158,7 +158,7 @@ internal static class VolumeCommandHandler
         {
             editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "change the limits or the lock mode of a volume");
             VolumeRefusedException.ThrowIf(
-                Math.Max(update.OperationsPerSecond, update.BytesPerSecond) > long.MaxValue ? "a limit must not be negative" : null);
+                Math.Max(update.OperationsPerSecond, update.BytesPerSecond) > long.MaxValue ? "I/O limits must not be negative" : null);
         }
 
         volume = update.HasSize ? Grow(editor, volume, update.Size) : volume;
@@ -187,7 +187,7 @@ internal static class VolumeCommandHandler
             ErrorCode.ConfirmationRequired);
         VolumeRefusedException.ThrowIf(volume.Record.PreviousSize > 0 ? editor.DescribeJob(volume) : null, ErrorCode.VolumeIncomplete);
         RequireSizeHistoryCapacity(editor, volume);
-        editor.FenceReaders(volume); // Readers learn the new size, and monitors that are rolled back past this change are detected.
+        editor.FenceReaders(volume); // Makes readers fetch the new size. The new epoch also reveals a later monitor rollback.
         return editor.Update(volume, r => SizeHistory.Set(r, editor.GetSnapshots(volume), size, 0, r.Parent?.Size ?? 0));
     }
 

@@ -5,7 +5,7 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Volumes;
 
-/// <summary>Binds the grants for single volumes to their IDs, so that a grant follows a rename and never passes to another.</summary>
+/// <summary>Binds per-volume grants to volume IDs, so that a grant survives a rename and never applies to another volume.</summary>
 internal static partial class VolumeGrantResolver
 {
     /// <returns>The refusal, or null if <paramref name="caps"/> has been resolved.</returns>
@@ -13,9 +13,9 @@ internal static partial class VolumeGrantResolver
     {
         if (draft.Map.VolumeFences is null)
         {
-            // Replaying an older entry must refuse what its release could not parse.
+            // When an older log entry is replayed, syntax that the older release could not parse must still be refused.
             return NewSyntax().IsMatch($"{caps.Mon},{caps.Osd}")
-                ? ChangeResult.Invalid(ErrorCode.UpgradeRequired, "this volume profile requires an upgraded cluster that has a pool")
+                ? ChangeResult.Invalid(ErrorCode.UpgradeRequired, "to use this volume profile, finish the upgrade and create a pool")
                 : null;
         }
 

@@ -6,9 +6,9 @@ using Cairn.Maps.Volumes;
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// Begins and completes the operations that a client performs on a volume's objects. Beginning one checks every limit, records the job and
-/// invalidates all other handles in a single step, and completing it cannot fail for any other reason than a later job. A client can
-/// therefore be killed at any point, and the job can be run again from the start.
+/// Begins and completes the operations that a client performs on a volume's objects. When a job begins, a single step checks every limit,
+/// records the job and invalidates all other handles. Completion can fail only if the job has been superseded. A client can therefore be
+/// killed at any point, and the job can be run again from the start.
 /// </summary>
 internal static class VolumeJobHandler
 {
@@ -24,7 +24,7 @@ internal static class VolumeJobHandler
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         VolumeCommandHandler.RequireSizeHistoryCapacity(editor, volume);
 
-        // The job would make the volume unavailable, and then wait. Undoing an interrupted job may need no space.
+        // In a full pool, the job would block while the volume is unavailable. Undoing an interrupted job is allowed: it may need no space.
         VolumeRefusedException.ThrowIf(
             job.Kind is VolumeJobKind.Restore or VolumeJobKind.ImportDiff && !volume.Record.IsInconsistent
                 && editor.Map.Pools[volume.Pool].Flags.HasFlag(PoolFlags.Full)
@@ -116,7 +116,7 @@ internal static class VolumeJobHandler
             volume, r => SizeHistory.Set(r, editor.GetSnapshots(volume), sizes.Size, sizes.PreviousSize, sizes.ParentSize));
     }
 
-    /// <summary>The client compares the undo snapshot with the diff's base. Both are immutable, so the result stays true.</summary>
+    /// <summary>The client compares the undo snapshot with the diff's base. Both are immutable, so the result remains valid.</summary>
     private static CatalogVolume BeginDiffImport(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, VolumeJob job)
     {
         (job.Size, job.NewSnapshot) = (command.BeginJob.Size, command.BeginJob.NewSnapshot);
@@ -154,7 +154,7 @@ internal static class VolumeJobHandler
             [.. editor.GetUsers(volume).Where(h => h.RunsJob || (h.Writable && state.FindWriter(h.Entity, h.Client.Id) is not null))];
         VolumeRefusedException.ThrowIf(
             writers.Length == 0 ? null : $"cannot flatten volume '{editor.GetPath(volume)}': it is being written by "
-                + $"{CatalogView.FormatUsers(writers)}, which flattens it in the background",
+                + $"{CatalogView.FormatUsers(writers)}, which is responsible for flattening it in the background",
             writers.All(static h => h.RunsJob) ? ErrorCode.VolumeBusy : ErrorCode.VolumeInUse);
         return volume;
     }
@@ -181,7 +181,7 @@ internal static class VolumeJobHandler
         return (editor.Put(volume.WithSnapshot(id, s => s.Name = name)), id);
     }
 
-    /// <summary>Creates the snapshot that a diff ends with, and removes the undo snapshot of a completed or undone import.</summary>
+    /// <summary>Creates a diff's end snapshot, and removes the undo snapshot of a completed or undone import.</summary>
     private static CatalogVolume CompleteSnapshots(CatalogEditor editor, CatalogVolume volume, VolumeJob job)
     {
         editor.Reply.Snapshot = job.UndoSnapshot;

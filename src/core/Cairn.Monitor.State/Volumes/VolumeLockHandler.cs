@@ -30,7 +30,12 @@ internal static class VolumeLockHandler
                 editor.RequireConsistent(volume!);
             }
 
-            // A flatten never displaces a live writer, which flattens the volume itself.
+            if ((command.PreservesContent || volume!.Record.StrictLock) && !editor.GetLock(volume!).Writers.IsEmpty)
+            {
+                editor.RequireKnownUsers(key.Pool);
+            }
+
+            // A flatten job never takes the lock from a live writer, because that writer flattens the volume in the background.
             VolumeHandle[] owners = [.. FindLiveOwners(editor, volume!, command)];
             VolumeRefusedException.ThrowIf(
                 owners.Length == 0 ? null
@@ -65,7 +70,7 @@ internal static class VolumeLockHandler
                 editor.SetLock(state with { PreviousServers = [] });
             }
 
-            return $"volume '{path}' is not locked; its former clients may reconnect";
+            return $"volume '{path}' is not locked; its former clients are now allowed to reconnect";
         }
 
         editor.FenceWriters(volume, static _ => true);
@@ -79,7 +84,7 @@ internal static class VolumeLockHandler
         (string path, NamespaceState state) = (editor.GetPath(volume), editor.GetLock(volume));
         bool IsOnHost(VolumeHandle handle) => handle.Snapshot == 0 && (handle.Client.Host == host || handle.Entity == host);
 
-        // The oldest fence makes room by becoming one for all hosts, so that no handle becomes valid again.
+        // If the list is full, the oldest fence is dropped and applied to all hosts through ValidFrom, so that its handles stay invalid.
         HostFence[] others = [.. volume.Record.Fences.Where(f => f.Host != host)];
         ulong validFrom = Math.Max(volume.Record.ValidFrom, others.Length >= MaxFences ? others[^MaxFences].Version : 0);
         VolumeHandle[] bystanders = [.. volume.LiveHandles.Where(h => h.Snapshot == 0 && h.OpenedVersion < validFrom && !IsOnHost(h))];
@@ -103,7 +108,7 @@ internal static class VolumeLockHandler
         return $"fenced {host} from volume '{path}' ({editor.Reply.Evicted} open handle(s))";
     }
 
-    /// <summary>Drops handles. If one owned the lock, it leaves the tombstone for <see cref="CatalogEditor.CountBrokenLock"/>.</summary>
+    /// <summary>Drops handles. If one owned the lock, adds a tombstone for <see cref="CatalogEditor.CountBrokenLock"/>.</summary>
     /// <param name="state">The lock before it was broken.</param>
     private static void DropFencedHandles(
         CatalogEditor editor, CatalogVolume volume, NamespaceState state, Func<VolumeHandle, bool> predicate)
@@ -120,7 +125,9 @@ internal static class VolumeLockHandler
     private static bool IsOwner(NamespaceState state, VolumeHandle handle) =>
         handle.Writable && state.FindWriter(handle.Entity, handle.Client.Id) is not null;
 
-    /// <summary>Returns the handles of the writers that the caller would displace. Its predecessor at the same endpoint is dead.</summary>
+    /// <summary>
+    /// Returns the handles of the writers that the caller would displace, excluding the caller's dead predecessor at the same endpoint.
+    /// </summary>
     private static IEnumerable<VolumeHandle> FindLiveOwners(CatalogView view, CatalogVolume volume, NamespaceAcquire command) =>
         view.GetUsers(volume).Where(h => h.Writable && view.GetLock(volume).FindWriter(h.Entity, h.Client.Id) is { } writer
             && !writer.Matches(command.Entity, command.Incarnation) && !writer.HasEndpoint(command.Endpoint)

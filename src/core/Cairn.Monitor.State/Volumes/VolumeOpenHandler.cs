@@ -7,8 +7,9 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// Records who has a volume open. A handle only blocks destructive commands; safety does not depend on it. Whether a handle is valid
-/// follows from the volume's record alone, so one that expired while its process was suspended is either registered again or fails.
+/// Records which processes have a volume open. Handles are used to refuse destructive commands, but data integrity does not depend on them.
+/// The volume's record alone determines whether a handle is valid, so a handle that expired while its process was suspended can be
+/// registered again unless it has been invalidated.
 /// </summary>
 internal static class VolumeOpenHandler
 {
@@ -49,7 +50,7 @@ internal static class VolumeOpenHandler
         bool IsPredecessor(VolumeHandle other) => WasServedHere(other) && other.Snapshot == snapshot;
         bool isNameReused = !open.HasOpenedVersion && ForgetExportName(editor, volume, open.ExportName, WasServedHere);
         string? stale = isNameReused
-            ? $"this server has exported a different volume as '{open.ExportName}'"
+            ? $"this server previously exported a different volume as '{open.ExportName}'"
             : volume.Handles.Where(IsPredecessor)
                 .Select(h => editor.GetInvalidationReason(volume, snapshot, h.OpenedVersion, h.Client.Host))
                 .FirstOrDefault(static reason => reason is not null);
@@ -117,11 +118,11 @@ internal static class VolumeOpenHandler
         VolumeRefusedException.ThrowIf(
             editor.Catalog.HandleCounts.GetValueOrDefault(editor.Entity) >= MaxHandles
                 || volume.LiveHandles.Count(h => h.Entity == editor.Entity) >= MaxHandlesPerVolume
-                ? $"{editor.Entity} has too many open handles (at most {MaxHandles}, and {MaxHandlesPerVolume} for one volume)"
+                ? $"{editor.Entity} has too many open handles (maximum {MaxHandles} in total and {MaxHandlesPerVolume} per volume)"
                 : null,
             ErrorCode.LimitExceeded);
 
-        // The caller's own message would carry its unknown fields, of any size, into the replicated state.
+        // Copy only the known fields. The caller's message may have unknown fields of any size, which must not enter the replicated state.
         handle.Client = new VolumeClientInfo { Id = command.Client.Id, Host = command.Client.Host, Process = command.Client.Process };
         (handle.Entity, handle.Number) = (editor.Entity, command.Handle);
         (handle.SinceUnixMs, handle.OpenedVersion) = (editor.Draft.StampUnixMs, openedVersion ?? volume.Record.Version);

@@ -16,13 +16,13 @@ public sealed class VolumeService
     /// <summary>Clients send a heartbeat every two seconds. This leaves time for a server to restart, and for a change of leader.</summary>
     public const long SessionTimeoutMs = 40_000;
 
-    /// <summary>A job expires sooner, so that a killed command can be repeated immediately. A slow one just registers again.</summary>
+    /// <summary>Job handles expire sooner, so that a killed command can be rerun promptly. A slow job registers its handle again.</summary>
     public const long JobTimeoutMs = 6_000;
 
-    /// <summary>If the leader was suspended or out of office for this long, the silence of clients proves nothing.</summary>
+    /// <summary>If this monitor was suspended or was not the leader for this long, missing heartbeats do not imply dead clients.</summary>
     private const long MaxTickGapMs = 3_000;
 
-    /// <summary>A page ends with the volume that reaches this size. Labels and ancestors can make a single one very large.</summary>
+    /// <summary>A page of a listing ends once it reaches this size. Labels and ancestors can make a single entry very large.</summary>
     private const int PageBytes = 256 << 10;
 
     private const int MaxReasonLength = 300;
@@ -42,7 +42,7 @@ public sealed class VolumeService
         bool isLost = command.KnownEpoch > state.Epoch.Value
             || (command.KnownDigest != 0 && state.Digests.Find(new Maps.Epoch(command.KnownEpoch)) is not 0 and var digest
                 && digest != command.KnownDigest);
-        string message = $"the monitors have lost epoch {command.KnownEpoch}, which this client has; run 'cairn health'";
+        string message = $"this client's map (epoch {command.KnownEpoch}) is missing from the monitors' map history; run 'cairn health'";
         return isLost ? ChangeResult.Refused(ErrorCode.HistoryDiverged, message).ToWire() : null;
     }
 

@@ -10,12 +10,12 @@ using Cairn.Monitor.State.Records;
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// Handles the snapshots of volumes. A new snapshot is temporary until its creator has verified that it is one instant for all writers and
-/// commits it. If the creator dies first, the snapshot disappears with its handle, as does the snapshot that an export reads from.
+/// Handles the snapshots of volumes. A new snapshot is temporary until its creator has verified that it is consistent across all writers
+/// and has committed it. A temporary snapshot, including one that an export reads from, is removed when its handle is closed or expires.
 /// </summary>
 internal static class VolumeSnapshotHandler
 {
-    /// <summary>Any reader can mark a snapshot, which must not keep a schedule from freeing space indefinitely.</summary>
+    /// <summary>Any reader can mark a snapshot as a diff base. The limit ensures that the schedule can still free space.</summary>
     private const int MaxDiffBases = 16;
 
     public static string Create(CatalogEditor editor, VolumeCommand command)
@@ -102,7 +102,7 @@ internal static class VolumeSnapshotHandler
                 volume, static (v, s) => v.WithSnapshot(s, static r => r.Scheduled = true)));
             editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.Remove(id) });
             return $"stopped the snapshot schedule of volume '{editor.GetPath(volume)}'; "
-                + "its snapshots are kept until a new schedule expires them";
+                + "its snapshots are kept until they expire under a new schedule";
         }
 
         editor.RequireSnapshotCapacity(old is null ? [volume.Pool] : []);
@@ -141,7 +141,7 @@ internal static class VolumeSnapshotHandler
             return "";
         });
 
-    /// <summary>Returns the snapshots that the next run expires. The snapshot that this run creates displaces an old one too.</summary>
+    /// <summary>Returns the snapshots that the schedule's next run will expire, allowing for the snapshot that it will create.</summary>
     private static ImmutableArray<ulong> PredictExpired(CatalogEditor editor, SnapshotSchedule schedule, SnapshotSet live)
     {
         const long MonthSeconds = 31 * 86_400;
@@ -153,7 +153,7 @@ internal static class VolumeSnapshotHandler
 
     private static bool CanExpire(CatalogEditor editor, CatalogVolume volume, ulong snapshot) =>
         !editor.IsSnapshotNeeded(volume, snapshot) && !volume.GetSnapshot(snapshot).DiffBase
-        && !editor.Catalog.GetPendingPools(editor.Map).Any();
+        && !editor.Catalog.GetPendingPools(editor.Map).Any() && !editor.IsInGracePeriod(volume.Pool);
 
     private static CatalogVolume[] FindAll(CatalogEditor editor, VolumeCommand command, VolumeAccess needed) =>
         [.. command.Volumes.Select(t => editor.Find(t, needed, "create a snapshot of this volume")).DistinctBy(static v => v.Key)];

@@ -57,12 +57,12 @@ internal static class VolumeTrashHandler
             ErrorCode.Refused);
         VolumeRefusedException.ThrowIf(
             editor.GetPool(volume.Pool).Names.ContainsKey(name)
-                ? $"another volume is named '{name}'; give a new name, as in 'cairn volume trash restore {editor.GetPath(volume)} NAME'"
+                ? $"volume '{name}' already exists; specify a new name with 'cairn volume trash restore {editor.GetPath(volume)} NAME'"
                 : null,
             ErrorCode.VolumeExists);
         VolumeCommandHandler.RequireUnusedName(editor, volume.Pool, name);
         volume = editor.Update(volume, r => (r.Name, r.Trash) = (name, null));
-        editor.FenceReaders(volume); // The new epoch detects monitors that are rolled back past this change, and would purge the volume.
+        editor.FenceReaders(volume); // The new epoch reveals a later monitor rollback, after which the volume would be purged.
         editor.Reply.Id = volume.Record.Id;
         return $"restored volume '{editor.GetPath(volume)}' from the trash";
     }
@@ -92,7 +92,7 @@ internal static class VolumeTrashHandler
                 NamespaceTrashInfo removal = new(draft.ClockMs, volume.Record.Trash.RemovedUnixMs, volume.Record.Name, []);
                 draft.SetNamespace(new NamespaceState(ns) { Removal = removal with { PurgeStartedIn = draft.NextEpoch } });
 
-                // Without its snapshots in the map, a read of one fails instead of finding its objects missing.
+                // Remove the volume's snapshots from the map, so that reading one fails instead of returning zeros for purged objects.
                 draft.Map = draft.Map with
                 {
                     Snapshots = draft.Map.Snapshots.Remove(ns), SnapshotSchedules = draft.Map.SnapshotSchedules.Remove(ns),
@@ -107,9 +107,10 @@ internal static class VolumeTrashHandler
     {
         string action = $"remove pool '{pool.Name}'";
         PoolCatalog catalog = editor.Catalog.Pools.GetValueOrDefault(pool.Id, PoolCatalog.Empty);
-        if (!catalog.IsLoaded && !command.Force && editor.Map.VolumeFences is not null)
+        if (!command.Force && editor.Map.VolumeFences is not null)
         {
             editor.GetPool(pool.Id);
+            editor.RequireKnownUsers(pool.Id);
         }
 
         editor.RequireNoClones([.. editor.Catalog.Children.Keys.Where(s => s.Volume.Pool == pool.Id)], action, exceptInPool: pool.Id);
@@ -121,7 +122,7 @@ internal static class VolumeTrashHandler
             ErrorCode.VolumeInUse);
         VolumeRefusedException.ThrowIf(
             catalog.Volumes.IsEmpty || command.Confirm || command.Force ? null
-                : $"pool '{pool.Name}' contains {catalog.Names.Count} volume(s), and {catalog.Trash.Count} in the trash; "
+                : $"pool '{pool.Name}' contains {catalog.Names.Count} volume(s), plus {catalog.Trash.Count} in the trash; "
                     + "use --yes-i-really-mean-it to delete them permanently",
             ErrorCode.ConfirmationRequired);
         editor.EditCatalog(c => c.WithoutPool(pool.Id));

@@ -84,7 +84,7 @@ internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool,
         if (!map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog) && (volumes.Count > 0 || CatalogLoader.HasVolumeState(map, pool)))
         {
             await ProposeAsync(new Change { CatalogFreeze = new CatalogFreeze { Pool = pool } }, stop);
-            return; // Clients may have changed the directory before they were stopped.
+            return; // Clients may have changed the directory before it was frozen.
         }
 
         foreach (VolumeRecord clone in CatalogLoader.GetUnverifiedClones(map, pool, own, volumes))

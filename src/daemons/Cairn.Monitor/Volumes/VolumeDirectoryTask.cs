@@ -9,15 +9,15 @@ using Cairn.Monitor.State.Volumes;
 namespace Cairn.Monitor.Volumes;
 
 /// <summary>
-/// Keeps the volume directory of every pool in step with the catalog while this monitor is the leader. Each pool has its own task, so a PG
-/// that is down affects only its pool. Commands never depend on the directory: it is a backup for the loss of all monitors.
+/// Keeps the volume directory of every pool synchronized with the catalog while this monitor is the leader. Each pool has its own task, so
+/// a PG that is down affects only its pool. Commands never depend on the directory: it is a backup for the loss of all monitors.
 /// </summary>
 /// <param name="createClient">Creates the client for the OSDs. It is called only if a pool has volumes.</param>
-/// <param name="hasLostHistory">Whether the OSDs have shown that these monitors were rolled back. Their catalog must not be saved.</param>
+/// <param name="hasLostHistory">Whether the OSDs have shown that these monitors were rolled back. If so, nothing is saved.</param>
 internal sealed class VolumeDirectoryTask(
     RaftNode node, Proposer proposer, StateFeed feed, Func<CairnClient> createClient, Func<bool> hasLostHistory, TimeProvider time)
 {
-    /// <summary>A command is acknowledged without its backup after this long. Health reports a backup that stays behind.</summary>
+    /// <summary>How long a command waits for the backup before it is acknowledged anyway. A persistent lag raises a health check.</summary>
     private static readonly TimeSpan SaveTimeout = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
@@ -104,7 +104,8 @@ internal sealed class VolumeDirectoryTask(
                    select (state.Volumes.Pools.GetValueOrDefault(pool.Id) is { IsLoaded: true }
                            ? $"recent changes to the volumes of pool '{pool.Name}' would not survive the loss of all monitors"
                            : $"the volumes of pool '{pool.Name}' cannot be opened, and no snapshot of a volume can be removed")
-                       + $": {worker.Value.Error ?? $"its PG is not responding; run 'cairn osd map {pool.Name} volumes' to find it"}",
+                       + ": " + (worker.Value.Error ?? "the PG that stores the backup of the volume catalog is unavailable, full or "
+                            + $"paused; run 'cairn osd map {pool.Name} volumes' to identify the PG"),
             ];
         }
     }
@@ -129,7 +130,7 @@ internal sealed class VolumeDirectoryTask(
             }
             catch (Exception e)
             {
-                // The backup must not stop the monitor, whatever the directory contains. Health reports an error that persists.
+                // The backup must not stop the monitor, whatever the directory contains. A persistent error raises a health check.
                 worker.Error = e.Message;
                 await Task.Delay(RetryDelay, time, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
@@ -150,7 +151,7 @@ internal sealed class VolumeDirectoryTask(
 
         public Task Running { get; set; } = Task.CompletedTask;
 
-        /// <summary>When it last made progress.</summary>
+        /// <summary>The time at which the worker last made progress.</summary>
         public long Since { get; set; }
 
         public string? Error { get; set; }
