@@ -7,7 +7,7 @@ using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes;
 
-// This part of the class opens a volume, and keeps it in step with the catalog.
+// This part of the class opens a volume, and keeps it synchronized with the catalog.
 public sealed partial class Volume
 {
     private readonly CatalogClient _catalog;
@@ -22,7 +22,7 @@ public sealed partial class Volume
     /// <param name="snapshot">The snapshot to read, or 0 for the live volume.</param>
     /// <param name="ancestors">The volume's parent, its parent, and so on.</param>
     /// <param name="retryPolicy">The policy, which the volume shares with the ancestors that it reads from.</param>
-    /// <param name="handle">The handle, or null for content that something else keeps from changing, such as a parent.</param>
+    /// <param name="handle">The handle, or null for content that is protected in another way, such as a parent snapshot.</param>
     private Volume(
         CatalogClient catalog, PoolContext pool, VolumeRecord record, ulong snapshot, IReadOnlyList<VolumeRecord> ancestors,
         RetryPolicy retryPolicy, VolumeMode mode = VolumeMode.Read, OpenHandle? handle = null)

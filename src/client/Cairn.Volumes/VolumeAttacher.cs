@@ -54,10 +54,10 @@ public sealed class VolumeAttacher(string? controlSocket = null)
     }
 
     /// <summary>
-    /// Flushes and freezes the file systems that are mounted from attached volumes while an action runs, which typically creates a
-    /// snapshot. They are thawed afterward, after ten seconds, or when either this process or the service dies.
+    /// Flushes and freezes the file systems on attached volumes, and runs an action, such as creating a snapshot. The file systems are
+    /// thawed when the action completes, after ten seconds, or when this process or the service dies, whichever happens first.
     /// </summary>
-    /// <returns>Whether they stayed frozen until the action had completed.</returns>
+    /// <returns>Whether the file systems stayed frozen until the action had completed.</returns>
     public Task<bool> RunWhileFrozenAsync(IEnumerable<string> volumes, Func<Task> action, CancellationToken cancellationToken = default) =>
         CallAsync(daemon => FreezeAsync(daemon, volumes, action, cancellationToken), mayStart: false, cancellationToken);
 
@@ -118,7 +118,7 @@ public sealed class VolumeAttacher(string? controlSocket = null)
                 : throw new VolumeException(
                     ErrorCode.Unavailable,
                     $"cairn-nbd is not running on this host; start it with 'systemctl start {Unit}' or 'cairn-nbd --attach'. "
-                    + $"If it fails to start, 'journalctl -u {Unit}' shows the reason and what to do");
+                    + $"If it fails to start, run 'journalctl -u {Unit}' for details");
         }
         catch (RpcException e)
         {

@@ -49,7 +49,7 @@ public sealed record VolumeInfo
     /// <summary>Whether the volume, or one of its snapshots, still depends on the snapshot that it was cloned from.</summary>
     public bool IsClone { get; init; }
 
-    /// <summary>That snapshot, such as "vms/base@golden", or an empty string. Not set in <see cref="Volume.Info"/>.</summary>
+    /// <summary>The parent snapshot, such as "vms/base@golden", or an empty string. Not set in <see cref="Volume.Info"/>.</summary>
     public string Origin { get; init; } = "";
 
     /// <summary>Why the volume cannot be read, or an empty string.</summary>
@@ -58,7 +58,7 @@ public sealed record VolumeInfo
     /// <summary>The processes that have the volume or one of its snapshots open. Not set in <see cref="Volume.Info"/>.</summary>
     public IReadOnlyList<VolumeUser> Users { get; init; } = [];
 
-    /// <summary>Why the I/O of one of those processes is blocked, or an empty string. Not set in <see cref="Volume.Info"/>.</summary>
+    /// <summary>Why a client's I/O on the volume is blocked, or an empty string. Not set in <see cref="Volume.Info"/>.</summary>
     public string WaitReason { get; init; } = "";
 
     /// <summary>The offset beyond which the volume has no objects. It exceeds the size only while the volume is being shrunk.</summary>
@@ -125,7 +125,7 @@ public sealed record VolumeInfo
 /// <summary>An operation on a volume's data that takes several steps. If it is interrupted, repeating it completes it.</summary>
 public enum VolumeOperation
 {
-    /// <summary>There is none.</summary>
+    /// <summary>No operation is in progress.</summary>
     None,
 
     /// <summary>An image is being imported. The volume cannot be opened, and removing it skips the trash.</summary>
@@ -144,9 +144,9 @@ public enum VolumeOperation
     Flatten,
 }
 
-/// <summary>A process that has a volume open. It stops counting within a minute of its death.</summary>
+/// <summary>A process that has a volume open. If the process dies, its entry expires within a minute.</summary>
 /// <param name="Entity">Its entity name, such as "client.host1".</param>
-/// <param name="Host">The host that it reports to run on.</param>
+/// <param name="Host">The host name that the process reported.</param>
 /// <param name="Process">Its name and process ID.</param>
 /// <param name="Since">When it opened the volume, by the monitors' clock.</param>
 /// <param name="SnapshotId">The snapshot that it has open, or 0 for the live volume.</param>

@@ -7,8 +7,8 @@ namespace Cairn.Volumes;
 
 /// <summary>Manages the volumes of a pool. It is thread-safe, and one instance is enough for a process.</summary>
 /// <remarks>
-/// The monitors check and apply each change in one step. A method that would destroy data refuses while the volume is open, unless
-/// <c>force</c> is set. Every open handle then fails from its next operation on.
+/// The monitors check and apply each change in one step. A method that would destroy data fails while the volume is open, unless
+/// <c>force</c> is set. After a forced change, all further operations on previously opened handles fail.
 /// </remarks>
 public sealed class VolumePool
 {
@@ -67,7 +67,7 @@ public sealed class VolumePool
         }
     }
 
-    /// <summary>Returns a volume's metadata, including who has it open.</summary>
+    /// <summary>Returns a volume's metadata, including the processes that have it open.</summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task<VolumeInfo> GetAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
         ChangeAsync(volume, new() { Describe = new VolumeDescribe() }, cancellationToken);
@@ -173,9 +173,9 @@ public sealed class VolumePool
 
     /// <summary>
     /// Breaks a volume's exclusive lock, so that no further write from its owner is applied. If the volume is not locked, clients that
-    /// previously had it may resume writing, even though they may be unaware of what others have written since.
+    /// previously owned the lock may resume writing, even though they may be unaware of what others have written since.
     /// </summary>
-    /// <remarks>It returns when every PG rejects the owner.</remarks>
+    /// <remarks>The task completes when every PG rejects writes from the former owner.</remarks>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task BreakLockAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
         SendFenceAsync(volume, new() { BreakLock = new VolumeBreakLock() }, cancellationToken);

@@ -107,7 +107,7 @@ public sealed partial class VolumeSnapshots
     }
 
     /// <summary>
-    /// Opens the content that a volume has at this instant, through a snapshot that is not listed. The snapshot is removed when the result
+    /// Opens a point-in-time view of a volume by creating a hidden temporary snapshot. The snapshot is removed when the result
     /// is disposed, or within a minute of this process's death.
     /// </summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
@@ -137,7 +137,7 @@ public sealed partial class VolumeSnapshots
     /// <param name="progress">Receives the number of bytes restored.</param>
     /// <param name="cancellationToken">Interrupts the restore.</param>
     /// <returns>
-    /// The snapshot of the content from before the restore, with which it can be undone, or null if there is no need for one.
+    /// A snapshot of the volume's previous content, which can be used to undo the restore, or null if none was needed.
     /// </returns>
     /// <exception cref="VolumeException">The volume is open.</exception>
     /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
@@ -185,7 +185,7 @@ public sealed partial class VolumeSnapshots
         Volume = VolumeInfo.From(pool.Context, volume.Record, snapshot.Id, snapshot.Name),
     };
 
-    /// <summary>Creates a temporary snapshot that is one instant for all writers.</summary>
+    /// <summary>Creates a temporary snapshot that is consistent across all writers.</summary>
     /// <returns>The handle that owns it.</returns>
     private static async Task<OpenHandle> CreateTemporaryAsync(
         IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes, VolumeSnapshotCreate create, CancellationToken cancellationToken)
@@ -234,7 +234,7 @@ public sealed partial class VolumeSnapshots
             }
             catch (Exception e) when (e is FencedException or OperationCanceledException)
             {
-                // A concurrent change fenced the query, or the time is up. The snapshot has been created regardless.
+                // A concurrent change fenced the query, or the wait timed out. The snapshot has been created regardless.
             }
         }
 

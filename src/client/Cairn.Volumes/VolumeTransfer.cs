@@ -4,9 +4,9 @@ namespace Cairn.Volumes;
 
 /// <summary>Exports and imports the volumes of a pool, as raw images or as diffs in Ceph's "rbd diff v1" format. Thread-safe.</summary>
 /// <remarks>
-/// Streams are used sequentially from their current position, and are left open. Progress is reported in increments of bytes. An import
-/// that fails because of its input changes nothing. One that is canceled or killed leaves the volume marked (see
-/// <see cref="VolumeInfo.Operation"/>), so that it cannot be opened until the import has been repeated.
+/// Streams are used sequentially from their current position, and are left open. Progress is reported in increments of bytes. If an import
+/// fails because the input is invalid, its changes are rolled back. If an import is canceled or its process is killed,
+/// <see cref="VolumeInfo.Operation"/> reports it as unfinished, and the volume cannot be opened until the import is repeated.
 /// </remarks>
 public sealed class VolumeTransfer
 {
@@ -15,7 +15,7 @@ public sealed class VolumeTransfer
 
     internal VolumeTransfer(VolumePool pool) => (_exporter, _importer) = (new VolumeExporter(pool), new VolumeImporter(pool));
 
-    /// <summary>Exports a volume as a raw image. The image is of one instant, even if the volume is being written.</summary>
+    /// <summary>Exports a point-in-time copy of a volume as a raw image, even while the volume is being written to.</summary>
     /// <param name="output">The destination. If it is seekable and positioned at its end, holes are skipped instead of written.</param>
     /// <param name="snapshot">The snapshot to export, or null for the current content.</param>
     /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
@@ -25,11 +25,11 @@ public sealed class VolumeTransfer
         _exporter.ExportImageAsync(volume, output, snapshot, progress, cancellationToken);
 
     /// <summary>
-    /// Exports the changes between two instants as a diff. If it ends at a scheduled snapshot, the schedule keeps that snapshot until a
-    /// later diff has been exported from it.
+    /// Exports the changes between two points in time as a diff. If the end snapshot is a scheduled snapshot, it does not expire until it
+    /// has been used as the base of a later diff.
     /// </summary>
     /// <param name="from">The base snapshot, or null for a full diff, which contains all data.</param>
-    /// <param name="to">The snapshot that the diff ends at, or null for the current content.</param>
+    /// <param name="to">The end snapshot, or null for the current content.</param>
     /// <inheritdoc cref="ExportAsync" path="/exception"/>
     public Task ExportDiffAsync(
         VolumeReference volume, Stream output, string? from = null, string? to = null, IProgress<long>? progress = null,
@@ -45,11 +45,11 @@ public sealed class VolumeTransfer
         _importer.ImportImageAsync(name, input, options ?? new VolumeImportOptions(), progress, cancellationToken);
 
     /// <summary>
-    /// Applies a diff to a volume whose content equals the diff's base snapshot, and creates the snapshot that the diff ends at. A full
+    /// Applies a diff to a volume whose content equals the diff's base snapshot, and creates the diff's end snapshot. A full
     /// diff creates the volume, or fills an empty one. An interrupted import of a diff is undone first.
     /// </summary>
     /// <param name="force">Whether to apply it even if the volume is open.</param>
-    /// <exception cref="VolumeExistsException">The volume already has the snapshot that the diff ends at.</exception>
+    /// <exception cref="VolumeExistsException">The volume already has the diff's end snapshot.</exception>
     /// <exception cref="VolumeException">The volume is open or does not match the base, or the input is truncated or corrupt.</exception>
     public Task<DiffImportResult> ImportDiffAsync(
         string name, Stream input, bool force = false, IProgress<long>? progress = null, CancellationToken cancellationToken = default) =>
@@ -68,7 +68,10 @@ public sealed record VolumeImportOptions
     /// <summary>See <see cref="VolumeInfo.ObjectSize"/>. 0 selects 4 MiB.</summary>
     public int ObjectSize { get; init; }
 
-    /// <summary>Whether to accept an input that starts like another format, such as qcow2. A guest can write that to its disk.</summary>
+    /// <summary>
+    /// Whether to accept input that appears to be in another format, such as qcow2. A raw image can begin with the signature of such a
+    /// format if a guest wrote one to its disk.
+    /// </summary>
     public bool SkipFormatCheck { get; init; }
 
     /// <summary>Whether to replace an unfinished import of the same name even if it is still running.</summary>
@@ -77,6 +80,6 @@ public sealed record VolumeImportOptions
 
 /// <summary>The result of the import of a diff.</summary>
 /// <param name="Volume">The volume afterward.</param>
-/// <param name="Snapshot">The name of the snapshot that was created, or null if the diff does not end at one.</param>
+/// <param name="Snapshot">The name of the snapshot that was created, or null if the diff has no end snapshot.</param>
 /// <param name="MappedNames">The snapshot names in the diff that Cairn does not allow, each with the name that it uses instead.</param>
 public sealed record DiffImportResult(VolumeInfo Volume, string? Snapshot, IReadOnlyDictionary<string, string> MappedNames);

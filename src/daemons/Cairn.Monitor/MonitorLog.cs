@@ -38,7 +38,7 @@ internal static partial class MonitorLog
     public static partial void Stopping(ILogger logger);
 
     [LoggerMessage(
-        2009, LogLevel.Debug, "cannot notify followers of the commit; deferring to the next heartbeat: {Reason}")]
+        2009, LogLevel.Debug, "cannot notify followers of the commit; deferring the notification to the next heartbeat: {Reason}")]
     public static partial void CommitNotificationFailed(ILogger logger, string reason);
 
     [LoggerMessage(2010, LogLevel.Error, "internal error while applying a change ({Kind}); the change was refused")]
@@ -93,7 +93,7 @@ internal static partial class MonitorLog
     public static partial void MembershipChanged(ILogger logger, string names, uint version);
 
     [LoggerMessage(
-        2031, LogLevel.Warning, "cannot resolve the address of {Names}; treating as down and retrying")]
+        2031, LogLevel.Warning, "cannot resolve the address of {Names}; treating the monitor(s) as down and retrying")]
     public static partial void MembersUnresolved(ILogger logger, string names);
 
     [LoggerMessage(2032, LogLevel.Warning, "{Warning}")]

@@ -210,7 +210,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     /// <summary>Returns the reason why all gRPC calls from this peer are rejected, or null if they are not.</summary>
     public string? GetRpcRefusalReason(Credential peer) => peer.Name.Type == EntityType.Monitor
-        ? $"{peer.Name} is not allowed to make this call: it is for clients and OSDs"
+        ? $"{peer.Name} is not allowed to make this call: only clients and OSDs may use this service"
         : GetRefusalReason(peer) ?? peer.GetRevocationReason(NewestMap);
 
     /// <summary>Whether the entity is allowed to make any request to this OSD, according to the newest local map.</summary>

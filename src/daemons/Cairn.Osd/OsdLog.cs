@@ -24,7 +24,7 @@ internal static partial class OsdLog
         LoggerMessage(
             3015,
             LogLevel.Warning,
-            "not booting: this OSD can reach its peers, but none of them can connect to it at {Address}; check the network, "
+            "not booting: this OSD can reach its peers, but no peer can connect to this OSD at {Address}; check the network, "
             + "the firewall and the osd_addr option"),
     ]
     public static partial void UnreachableByPeers(this ILogger logger, string address);

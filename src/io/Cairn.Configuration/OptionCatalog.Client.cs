@@ -5,13 +5,13 @@ public sealed partial class OptionCatalog
     public static IEnumerable<ConfigOption> DefineClientOptions() =>
     [
         new("rados_osd_op_timeout", OptionKind.Duration, "0",
-            "Time a client waits for an OSD to complete an operation before failing it. An operation that timed out may still be applied. "
+            "Time a client waits for an OSD to complete an operation before timing out. An operation that timed out may still be applied. "
             + "0 disables the timeout.")
         {
             Min = 0, Max = 86400,
         },
         new("rados_mon_op_timeout", OptionKind.Duration, "30s",
-            "Time a client waits for the monitors to respond to a command before failing it.")
+            "Time a client waits for the monitors to respond to a command before timing out.")
         {
             Min = 0.1, Max = 86400,
         },

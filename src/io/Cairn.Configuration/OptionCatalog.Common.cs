@@ -32,7 +32,7 @@ public sealed partial class OptionCatalog
             "Serve Prometheus metrics at /metrics. The endpoint uses plain HTTP and requires no authentication."),
         new("metrics_addr", OptionKind.Address, null,
             "Address on which a daemon serves metrics. If not set, the daemon uses the IP address of its gRPC service with port 9283 "
-            + "(monitors) or 26800 + N (osd.N). On a loopback address, any free port is used."),
+            + "(monitors) or 26800 + N (osd.N). If that IP address is a loopback address, the daemon selects any free port."),
         new("ms_connect_timeout", OptionKind.Duration, "5s",
             "Time allowed to establish and authenticate a data-plane connection.")
         {
@@ -54,7 +54,7 @@ public sealed partial class OptionCatalog
         },
         new("ms_max_connections", OptionKind.Number, "16384",
             "Maximum number of concurrent data-plane connections to a daemon. A quarter of them are reserved for OSDs. At the limit, "
-            + "a new connection is rejected, or one is dropped from the client with the most connections.")
+            + "the daemon either rejects the new connection or closes a connection from the client with the most connections.")
         {
             Min = 8, Max = 1_000_000,
         },

@@ -20,8 +20,8 @@ public sealed class CrushLocationCheckerTests : IAsyncDisposable
     public async Task Moving_an_OSD_warns_that_it_will_move_back_and_shows_how_to_prevent_that()
     {
         Assert.Contains(
-            "osd.1 will move out of host=new at the next restart unless crush_location is updated to match. "
-            + "To make the move permanent, run: cairn config set osd.1 crush_location \"root=default host=new\"\n",
+            "osd.1 will move out of host=new at the next restart unless crush_location is updated. "
+            + "To make the new location permanent, run: cairn config set osd.1 crush_location \"root=default host=new\"\n",
             await MoveAsync("osd.1", "host=new", PutInNewHost),
             StringComparison.Ordinal);
     }

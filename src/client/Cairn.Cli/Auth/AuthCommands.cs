@@ -61,7 +61,7 @@ internal static class AuthCommands
     {
         Argument<EntityName> entity = CertificateRequestOptions.CreateEntityArgument();
         Option<bool> confirm = CertificateRequestOptions.CreateConfirmOption();
-        return new Command("revoke", "Revoke all certificates and join tokens of an entity immediately. A client keeps its capabilities.")
+        return new Command("revoke", "Revoke all certificates and join tokens of an entity immediately. Capabilities are not removed.")
         {
             entity, confirm,
         }.WithAction(async (cli, ct) =>

@@ -23,7 +23,7 @@ internal static class CapsCommands
             "Pairs of service and capability, for example: mon 'allow r' osd 'allow rw pool=backup'. Anything not listed is denied. "
             + "For volumes, give both services the same profile: 'profile volumes-read-only pool=vms' to read and export, "
             + "'profile volumes pool=vms' to also create, write and snapshot, or 'profile volumes-admin pool=vms' to also remove "
-            + "snapshots, set limits and force changes. Append volume=NAME to limit a profile to one existing volume.",
+            + "snapshots, set limits and force changes. Append volume=NAME to restrict a profile to one existing volume.",
         Arity = ArgumentArity.ZeroOrMore,
         CustomParser = result =>
         {

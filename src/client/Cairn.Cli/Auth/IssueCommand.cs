@@ -79,7 +79,7 @@ internal sealed class IssueCommand
         {
             output.WriteLine($"issued {target}/{entity}.crt and {entity}.key");
             output.WriteLine(view.RevokedPrevious
-                ? $"revoked all previous certificates for {entity}; any other host that uses one needs a join token from "
+                ? $"revoked all previous certificates for {entity}; any other host that uses a revoked certificate needs a join token from "
                     + $"'cairn auth token {entity} --keep-old'"
                 : "no certificates were revoked");
         });

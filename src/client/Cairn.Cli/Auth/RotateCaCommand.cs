@@ -36,7 +36,7 @@ internal static class RotateCaCommand
     public static Command Create()
     {
         Option<bool> confirm = OsdMarkCommands.CreateConfirmOption(
-            "Proceed even if some daemons are not ready. They will be locked out until they are issued new certificates.");
+            "Proceed even if some daemons are not ready. Those daemons will be locked out until they are issued new certificates.");
         return new Command("rotate-ca", "Perform the next step of the three-step online CA rotation. Requires the CA's private key.")
         {
             confirm,
@@ -79,7 +79,7 @@ internal static class RotateCaCommand
 
         return (
             new TrustedCaList { Current = existing.Next, Previous = existing.Current },
-            "Step 2 of 3 complete. Running daemons and clients are renewing their certificates. On other hosts, "
+            "Step 2 of 3 complete. Running daemons and clients are renewing their certificates. On hosts without a long-running client, "
             + "run 'cairn auth renew' for each client. Then run this command again.");
     }
 

@@ -31,8 +31,8 @@ internal static class BenchCommands
     private static readonly Option<string> Name = new("--name")
     {
         Description =
-            "Object name prefix. Objects are named NAME.0, NAME.1 and so on. If omitted, "
-            + "the prefix is 'bench' for objects that are kept, and unique to the run otherwise.",
+            "Object name prefix. Objects are named NAME.0, NAME.1 and so on. By default, "
+            + "the prefix is 'bench' if the objects are kept after the run; otherwise, each run uses a unique prefix.",
         DefaultValueFactory = _ => "bench",
     };
     private static readonly Option<int> Namespaces = ArgumentFactory.CreateIntOption(
@@ -62,7 +62,7 @@ internal static class BenchCommands
                 { Description = "Keep the objects for 'cairn bench read'. Partially written objects are completed after the run." };
         Option<BenchPattern> pattern = CreatePatternOption(
             BenchPattern.Sequential,
-            "Access pattern: sequential, random (within --objects), or overwrite (random, after prefilling all objects).");
+            "Access pattern: sequential, random, or overwrite (random, after prefilling all objects). The last two require --objects.");
         Command command = new("write", "Run a write benchmark.")
         {
             PoolName, Size, OpSize, InFlight, Threads, Seconds, WarmUp, objects, pattern, Namespaces, Name, Verify, Histogram, keep,

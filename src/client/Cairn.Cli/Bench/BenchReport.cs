@@ -125,7 +125,7 @@ internal sealed record BenchReport
                 $"  fairness   the slowest client reached {UnitFormatter.FormatNumber(100 * SlowestThreadShare, "0")}% of the mean rate");
         }
 
-        output.WriteLine($"  CPU        {UnitFormatter.FormatNumber(CpuUsPerOp, "0.0")} us per operation, all processes");
+        output.WriteLine($"  CPU        {UnitFormatter.FormatNumber(CpuUsPerOp, "0.0")} us per operation, total for all processes");
         foreach (ProcessResourceUsage cost in Processes)
         {
             output.WriteLine(

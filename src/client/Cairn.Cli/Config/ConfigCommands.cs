@@ -24,7 +24,7 @@ internal static class ConfigCommands
     private static Command CreateSetCommand()
     {
         Argument<string> value = new("value") { Description = "Option value." };
-        Command set = new("set", "Set an option. Running daemons apply it within seconds, unless it requires a restart.")
+        Command set = new("set", "Set an option. Running daemons apply the change within seconds, unless the option requires a restart.")
             { EntityArgument, Name, value };
         return set.WithAction(async (cli, cancellationToken) =>
         {

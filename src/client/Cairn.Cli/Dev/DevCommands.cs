@@ -9,7 +9,7 @@ internal static class DevCommands
 {
     public static readonly Option<string?> DirectoryOption = new("--dir", "-d")
     {
-        Description = "Dev cluster directory. Default: the dev cluster running on this host.",
+        Description = "Dev cluster directory. Default: the directory of the dev cluster running on this host.",
         HelpName = "DIR",
     };
 

@@ -304,7 +304,8 @@ internal sealed class DevLauncher(TextWriter progress, TimeProvider time)
             if (awaited.FirstOrDefault(d => !d.IsAlive && !DevLogReader.WasMonitorRemoved(cluster, d)) is { } dead)
             {
                 throw new CliException(
-                    ErrorCode.ProgramFailed, $"{dead.Name} exited while waiting for {what}: {DevLogReader.ReadLastLine(cluster, dead)}");
+                    ErrorCode.ProgramFailed,
+                    $"{dead.Name} exited while this command was waiting for {what}: {DevLogReader.ReadLastLine(cluster, dead)}");
             }
 
             if (time.GetUtcNow().UtcDateTime > end)

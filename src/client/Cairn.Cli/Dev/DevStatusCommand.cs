@@ -8,7 +8,7 @@ namespace Cairn.Cli.Dev;
 internal static class DevStatusCommand
 {
     public static Command Create() =>
-        new Command("status", "Show the processes of the dev cluster. Exits with a nonzero status if any is not running.")
+        new Command("status", "Show the processes of the dev cluster. Exits with a nonzero status if any process is not running.")
             { DevCommands.DirectoryOption }.WithAction((cli, _) =>
         {
             DevClusterView view = DevClusterView.From(DevCommands.FindCluster(cli));

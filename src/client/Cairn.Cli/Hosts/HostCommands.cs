@@ -59,7 +59,7 @@ internal static class HostCommands
         Argument<string> host = CreateHostArgument();
         Option<bool> force = new("--force")
             { Description =
-                "Proceed even if some of the host's OSDs are down. They will be marked out, and their data recovered on other OSDs." };
+                "Proceed even if some of the host's OSDs are down. Those OSDs will be marked out and their data recovered on other OSDs." };
         Command exit = new("exit", "Take a host out of maintenance mode after its OSDs are back up.") { host, force };
         return exit.WithAction(async (cli, cancellationToken) =>
         {

@@ -34,7 +34,7 @@ internal static class LogCommand
             Description = "Show only entries of this type: commands or health changes.", HelpName = $"{Commands}|{Health}",
         };
         type.AcceptOnlyFromAmong(Commands, Health);
-        Option<uint> last = new("--last", "-n") { Description = "Show only this many of the most recent entries." };
+        Option<uint> last = new("--last", "-n") { Description = "Maximum number of entries to show. The most recent entries are shown." };
         Option<bool> follow = new("--follow") { Description = "Show new entries as they arrive, until interrupted." };
         return new Command("log", "Show the cluster log of administrative commands and health changes.")
         {

@@ -9,7 +9,7 @@ internal static class GetCommand
 {
     public static Command Create()
     {
-        Argument<string> name = new("name") { Description = "Object name, or the destination directory with -r." };
+        Argument<string> name = new("name") { Description = "Object name. With -r, the destination directory." };
         Argument<string?> target =
             new("file") { Description = "Destination file, or - for standard output. Default: the last component of the object name.",
                 Arity = ArgumentArity.ZeroOrOne };

@@ -16,7 +16,7 @@ internal static class ObjectOptions
 
     public static readonly Option<string> Prefix = new("--prefix")
     {
-        Description = "Object name prefix. With -r, it is added to each file's path on upload and stripped on download.",
+        Description = "Object name prefix. With -r, the prefix is prepended to each file's path on upload and stripped on download.",
         DefaultValueFactory = _ => "",
     };
 

@@ -9,7 +9,7 @@ internal static class PutCommand
 {
     public static Command Create()
     {
-        Argument<string> source = new("file") { Description = "File to upload, - for standard input, or a directory with -r." };
+        Argument<string> source = new("file") { Description = "File to upload, or - for standard input. With -r, the source directory." };
         Argument<string?> name = new("name") { Description = "Object name. Default: the file name.", Arity = ArgumentArity.ZeroOrOne };
         Option<bool> recursive = new("--recursive", "-r")
             { Description = "Upload a directory tree. Each file becomes an object named after its relative path." };

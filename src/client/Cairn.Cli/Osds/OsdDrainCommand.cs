@@ -23,7 +23,7 @@ internal static class OsdDrainCommand
         Argument<string[]> osds = OsdSelector.CreateArgument();
         Option<bool> force = new("--force")
             { Description = "Proceed even if the remaining OSDs do not have enough free space, or if PGs would become undersized." };
-        Command drain = new("drain", "Move all data off OSDs in preparation for removal. The removal then causes no rebalancing.")
+        Command drain = new("drain", "Move all data off OSDs in preparation for removal. Removing a drained OSD causes no rebalancing.")
         {
             osds, force,
         };

@@ -14,7 +14,7 @@ internal static class OsdOpsCommand
     {
         Argument<OsdId> osd = ArgumentFactory.CreateOsdArgument();
         Option<bool> slow = new("--slow")
-            { Description = "Show only operations older than osd_op_complaint_time, which raise the SLOW_OPS health check." };
+            { Description = "Show only operations older than osd_op_complaint_time. Such operations raise the SLOW_OPS health check." };
         Option<bool> historic = new("--historic") { Description = "Show completed slow operations instead of operations in flight." };
         return new Command("ops", "List the client operations in flight on an OSD, oldest first.")
         {

@@ -10,7 +10,7 @@ internal static class OsdSelector
 {
     public static Argument<string[]> CreateArgument() => new("osd")
     {
-        Description = "OSDs (3 or osd.3), or CRUSH buckets such as hosts. A bucket selects all OSDs under it.",
+        Description = "OSDs (3 or osd.3), or CRUSH buckets such as hosts. Specifying a bucket selects all OSDs in that bucket.",
         Arity = ArgumentArity.OneOrMore,
     };
 

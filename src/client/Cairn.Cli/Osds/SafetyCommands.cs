@@ -11,7 +11,7 @@ internal static class SafetyCommands
     public static Command CreateOsdOkToStopCommand() => CreateOsdCheckCommand(
         "ok-to-stop",
         "Check whether OSDs can be stopped at the same time without making any PG inactive. If a host is specified, "
-        + "its monitor is also checked.",
+        + "any monitor on that host is also checked.",
         SafetyCheckKind.Stop);
 
     public static Command CreateOsdSafeToDestroyCommand() => CreateOsdCheckCommand(
@@ -35,7 +35,7 @@ internal static class SafetyCommands
     {
         Argument<string[]> targets = new("osd")
         {
-            Description = "OSDs (3 or osd.3), or CRUSH buckets such as hosts. A bucket selects all OSDs under it.",
+            Description = "OSDs (3 or osd.3), or CRUSH buckets such as hosts. Specifying a bucket selects all OSDs in that bucket.",
             Arity = ArgumentArity.OneOrMore,
         };
         return new Command(name, description) { targets }.WithAction((cli, ct) =>

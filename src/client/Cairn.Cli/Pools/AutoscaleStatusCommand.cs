@@ -8,7 +8,7 @@ namespace Cairn.Cli.Pools;
 internal static class AutoscaleStatusCommand
 {
     public static Command Create() =>
-        new Command("autoscale-status", "Show the PG autoscaler's target PG count for each pool and how it was determined.").WithAction(
+        new Command("autoscale-status", "Show each pool's target PG count and how the PG autoscaler calculated that target.").WithAction(
             async (cli, cancellationToken) =>
         {
             AutoscaleStatusReply reply = await cli.Monitors.CallAsync(

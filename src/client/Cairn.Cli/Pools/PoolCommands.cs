@@ -24,7 +24,7 @@ internal static class PoolCommands
             { Description = "Fixed number of placement groups. If omitted, the autoscaler adds PGs as the pool grows." };
         Option<int> size = new("--size") { Description = "Number of replicas of each object. Default: osd_pool_default_size." };
         Option<int> minSize = new("--min-size")
-            { Description = "Minimum number of replicas that a PG needs to serve I/O. Default: size - size / 2." };
+            { Description = "Minimum number of replicas that a PG needs to serve I/O. Default: half the pool size, rounded up." };
         Option<string> rule = new("--rule") { Description = "CRUSH rule name.", DefaultValueFactory = _ => "" };
         Option<bool> force = new("--force") { Description = "Create the pool even if there are too few OSDs to place all replicas." };
         return new Command("create", "Create a pool.") { name, pgNum, size, minSize, rule, force }.WithAction((cli, ct) =>
@@ -70,7 +70,7 @@ internal static class PoolCommands
             { Description = "Pool name, repeated to confirm that all its objects will be deleted." };
         Option<bool> confirm = OsdMarkCommands.CreateConfirmOption("Remove the pool even if it contains objects or volumes.");
         Option<bool> force = new("--force")
-            { Description = "Remove the pool even if volumes are open. Their users get I/O errors. Implies --yes-i-really-mean-it." };
+            { Description = "Remove the pool even if it has open volumes. I/O to those volumes fails. Implies --yes-i-really-mean-it." };
         return new Command("rm", "Remove a pool and all its objects.") { name, confirmName, confirm, force }.WithAction((cli, ct) =>
         {
             Commands.PoolRemove remove = new()
@@ -99,7 +99,7 @@ internal static class PoolCommands
         };
         Argument<string> value = new("value") { Description = "New value. Sizes and durations can have units, such as 10GiB or 12h." };
         Option<bool> force = new("--force")
-            { Description = "Allow a pool size of 1, or more replicas than CRUSH can place." };
+            { Description = "Allow a pool size of 1, or a size that requires more replicas than CRUSH can place." };
         return new Command("set", "Change a pool setting.") { name, variable, value, force }.WithAction((cli, ct) =>
         {
             Commands.PoolSet set =

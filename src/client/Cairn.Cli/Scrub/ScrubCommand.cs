@@ -17,7 +17,7 @@ internal static class ScrubCommand
     {
         Argument<string[]> targets = new("target")
         {
-            Description = "Pools, PGs or OSDs (osd.3) to scrub. An OSD selects every PG with a replica on it. Default: all PGs.",
+            Description = "Pools, PGs or OSDs (osd.3) to scrub. Specifying an OSD selects all PGs stored on that OSD. Default: all PGs.",
             Arity = ArgumentArity.ZeroOrMore,
         };
         Option<bool> deep = new("--deep")

@@ -149,9 +149,9 @@ internal static class CephAliases
             "use 'cairn health detail' to list unhealthy PGs, or 'cairn pg dump --state peering' to filter by state",
         ["tell"] = "use 'cairn osd ops' and 'cairn config show' to query a daemon, and 'cairn config set' to configure it",
         ["tell _ config set"] =
-            "use 'cairn config set osd.3 NAME VALUE', which takes effect immediately and persists until 'cairn config rm'",
+            "use 'cairn config set osd.3 NAME VALUE', which takes effect immediately and persists until you run 'cairn config rm'",
         ["tell _ injectargs"] =
-            "use 'cairn config set osd.3 NAME VALUE', which takes effect immediately and persists until 'cairn config rm'",
+            "use 'cairn config set osd.3 NAME VALUE', which takes effect immediately and persists until you run 'cairn config rm'",
         ["tell _ bench"] = "use 'cairn bench write' to benchmark a pool, or 'cairn-osd store bench' to benchmark the disk of a stopped OSD",
         ["orch"] = NoOrchestratorHint,
         ["cephadm"] = NoOrchestratorHint,
@@ -161,7 +161,7 @@ internal static class CephAliases
         ["orch apply osd"] =
             "run 'cairn-bootstrap-osd --all' on each host to create OSDs on all available disks; 'cairn host disks' lists the disks",
         ["orch daemon add osd"] = "run 'cairn-bootstrap-osd --block /dev/sdb' on the disk's host to create an OSD",
-        ["orch device zap"] = "run 'cairn-zap-disk /dev/sdb' on the disk's host to wipe it",
+        ["orch device zap"] = "run 'cairn-zap-disk /dev/sdb' on the disk's host to wipe the disk",
         ["orch osd rm status"] = "there is no removal queue: 'cairn osd retire' runs in the foreground and reports its progress",
         ["rados"] =
             "use 'cairn put', 'cairn get', 'cairn ls', 'cairn stat' and 'cairn rm' for objects; note that put takes the file name first",
@@ -174,7 +174,7 @@ internal static class CephAliases
         ["rbd snap protect"] = "snapshots do not need to be protected; run 'cairn volume clone' directly",
         ["rbd trash mv"] =
             "use 'cairn volume rm POOL/NAME', which keeps the volume in the trash for a week (see --retention) before deleting it",
-        ["rbd export"] = "use 'cairn volume export POOL/NAME FILE'; note that it replaces an existing file",
+        ["rbd export"] = "use 'cairn volume export POOL/NAME FILE'; note that this command overwrites FILE if it exists",
         ["rbd export-diff"] = "use 'cairn volume export-diff POOL/NAME@NEW --from OLD FILE' to export a diff",
         ["rbd import-diff"] = "use 'cairn volume import-diff FILE POOL/NAME' to apply a diff",
     };

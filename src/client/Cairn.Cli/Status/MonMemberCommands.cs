@@ -24,7 +24,7 @@ internal static class MonMemberCommands
 
     public static Command CreateReplaceCommand() => CreateMembershipCommand(
         "replace",
-        "Move a monitor to a new address or host. The new instance replaces the old one once it has been started and has caught up.",
+        "Move a monitor to a new address or host. The new instance replaces the old one after starting and catching up with the quorum.",
         moves: true);
 
     public static Command CreateRemoveCommand()

@@ -31,7 +31,7 @@ internal static class VolumeArguments
     };
 
     public static Option<bool> CreateForceOption(string description) =>
-        new("--force") { Description = $"{description} Its users are disconnected and get I/O errors." };
+        new("--force") { Description = $"{description} Affected clients are disconnected and get I/O errors." };
 
     /// <summary>Runs a command's body against a pool's volumes.</summary>
     public static async Task WithPoolAsync(Invocation cli, string pool, Func<VolumePool, Task> body, CancellationToken cancellationToken)

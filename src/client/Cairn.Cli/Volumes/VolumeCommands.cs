@@ -130,7 +130,7 @@ internal static class VolumeCommands
         catch (Exception e) when (e is CairnException or OperationCanceledException && !cancellationToken.IsCancellationRequested)
         {
             string reason = e is CairnException ? e.Message : $"timed out after {UnitFormatter.FormatDuration(timeout)}";
-            await cli.Error.WriteLineAsync($"cairn: cannot count the space used by the {subject}: {reason}");
+            await cli.Error.WriteLineAsync($"cairn: cannot calculate the space used by the {subject}: {reason}");
             return default;
         }
     }
@@ -219,10 +219,11 @@ internal static class VolumeCommands
         };
         Argument<string> value = new("value")
         {
-            Description = "For iops and bps, a limit such as 1000 or 100MiB, or 0 for none. For lock, strict to refuse a second writer, or "
-                + "takeover to let it fence the first. For label, KEY=VALUE, or KEY= to remove it.",
+            Description = "For iops and bps: a limit such as 1000 or 100MiB, or 0 for no limit. "
+                + "For lock: 'strict' rejects a second writer, and 'takeover' lets a second writer fence the first. "
+                + "For label: KEY=VALUE sets a label, and KEY= removes it.",
         };
-        return new Command("set", "Set an I/O limit, the lock mode or a label of a volume, even while it is in use.")
+        return new Command("set", "Set a volume's I/O limits, lock mode or labels, even while the volume is in use.")
         {
             path, variable, value,
         }.WithAction((cli, ct) =>

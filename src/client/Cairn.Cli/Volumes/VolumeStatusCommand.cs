@@ -11,7 +11,7 @@ internal static class VolumeStatusCommand
     public static Command Create()
     {
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
-        return new Command("status", "Show who has a volume or one of its snapshots open, who owns its lock, and any unfinished operation.")
+        return new Command("status", "Show the clients of a volume and its snapshots, the lock owner, and any unfinished operation.")
         {
             path,
         }.WithAction(async (cli, ct) =>

@@ -23,14 +23,14 @@ internal static class VolumeTransferCommands
 
     private static readonly Option<string> From = new("--from")
     {
-        Description = "Export a diff with only the changes since this snapshot.",
+        Description = "Export only the changes made since this snapshot, in diff format.",
         HelpName = "SNAPSHOT",
     };
 
     public static Command CreateExportCommand()
     {
         Option<bool> diff = new("--diff") { Description = "Export the entire volume in diff format, as 'cairn volume export-diff' does." };
-        return new Command("export", "Export a volume as a sparse raw image. The image is of one instant, even if the volume is in use.")
+        return new Command("export", "Export a point-in-time copy of a volume as a sparse raw image, even while the volume is in use.")
         {
             Source, Destination, From, diff,
         }.WithAction((cli, ct) => ExportAsync(cli, cli.Get(diff) || cli.Get(From) is not null, ct));
@@ -46,15 +46,15 @@ internal static class VolumeTransferCommands
 
     public static Command CreateImportCommand()
     {
-        Argument<string> file = CreateInputArgument("Raw image or block device, or - for standard input. A pipe requires --size.");
+        Argument<string> file = CreateInputArgument("Raw image or block device, or - for standard input. Piped input requires --size.");
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument("Volume to create, as POOL/NAME.");
         Option<string> size = new("--size")
         {
-            Description = "Volume size, for example 100G. A pipe must supply exactly this many bytes. Default: the size of the file.",
+            Description = "Volume size, for example 100G. Piped input must be exactly this size. Default: the size of the file.",
             HelpName = "BYTES",
         };
-        Option<bool> raw = new("--raw") { Description = "Import the input even if it starts like another format, such as qcow2." };
-        Option<bool> force = new("--force") { Description = "Replace an unfinished import of the same name even if it is still running." };
+        Option<bool> raw = new("--raw") { Description = "Treat the input as raw even if it appears to be qcow2 or another format." };
+        Option<bool> force = new("--force") { Description = "Replace an unfinished import of this volume even if it is still running." };
         return new Command("import", "Create a volume from a raw image. Convert other formats with 'qemu-img convert'.")
         {
             file, path, size, raw, force,
@@ -115,7 +115,7 @@ internal static class VolumeTransferCommands
                         $"applied the diff to volume {result.Volume}: {moved.Throughput}"
                             + (result.Snapshot is null ? "" : $"; created snapshot {result.Volume}@{result.Snapshot}")
                             + string.Concat(result.MappedNames.Select(static n =>
-                                $"; snapshot '{PrintableText.Sanitize(n.Key)}' has an invalid name and is called '{n.Value}' here")));
+                                $"; the invalid snapshot name '{PrintableText.Sanitize(n.Key)}' was mapped to '{n.Value}'")));
                 },
                 ct);
         });

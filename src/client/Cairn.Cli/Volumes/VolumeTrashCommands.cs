@@ -38,7 +38,7 @@ internal static class VolumeTrashCommands
         Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
         Option<string> host = new("--host")
         {
-            Description = "Instead, disconnect all readers and writers of one host, and leave other hosts alone. "
+            Description = "Fence only the specified host, disconnecting all of its readers and writers. Other hosts are not affected. "
                 + "Specify a host or client name as shown by 'cairn volume status'.",
             HelpName = "NAME",
         };
@@ -61,7 +61,7 @@ internal static class VolumeTrashCommands
                     {
                         int handles = await volumes.FenceAsync(volume, fenced, ct);
                         string users = string.Join(", ", volume.Users.Select(static u => u.Host).Distinct());
-                        string note = handles > 0 || users.Length == 0 ? "" : $"; check the name, because the volume is open on {users}";
+                        string note = handles > 0 || users.Length == 0 ? "" : $"; check the host name: the volume is open on {users}";
                         VolumeCommands.ShowResult(
                             cli, volume, $"fenced {fenced} from volume {volume} ({UnitFormatter.Pluralize(handles, "open handle")}){note}");
                         return;

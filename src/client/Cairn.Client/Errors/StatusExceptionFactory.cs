@@ -26,7 +26,7 @@ internal static class StatusExceptionFactory
             OpStatus.PermissionDenied => new CairnException(status, $"permission denied for {subject}{detail}"),
             OpStatus.TimedOut => new OperationTimeoutException($"operation on {subject} timed out{detail}"),
             OpStatus.ResultsLost => new CairnException(
-                status, $"the operation on {subject} was applied, but the data that it read was lost; retry only the reads"),
+                status, $"the operation on {subject} was applied, but the results of its reads were lost; retry only the reads"),
             OpStatus.OutcomeUnknown => new CairnException(status, $"the operation on {subject} may or may not have been applied{detail}"),
             OpStatus.InvalidArgument => new CairnException(status, $"invalid request for {subject}{detail}"),
             OpStatus.Striped => new StripedFileException(

@@ -21,7 +21,7 @@ internal sealed class CatalogClient
     private static readonly TimeSpan LoadingTimeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>How long a closed handle still counts if its clients may reconnect. The monitors wait as long for a dead process.</summary>
+    /// <summary>How long a closed handle stays registered if its clients may reconnect. Equal to the monitors' session timeout.</summary>
     private static readonly TimeSpan ReconnectGrace = TimeSpan.FromSeconds(40);
 
     private static readonly ConditionalWeakTable<CairnClient, CatalogClient> Instances = [];
@@ -47,7 +47,7 @@ internal sealed class CatalogClient
 
     public static CatalogClient For(CairnClient client) => Instances.GetValue(client, static c => new CatalogClient(c));
 
-    /// <summary>Sends a command. It is retried for a while if it is refused for a reason that may pass within seconds.</summary>
+    /// <summary>Sends a command. It is retried for a while if it is refused for a transient reason.</summary>
     /// <exception cref="VolumeException">The monitors refused it.</exception>
     public async Task<VolumeReply> SendAsync(VolumeCommand command, CancellationToken cancellationToken)
     {
@@ -101,7 +101,7 @@ internal sealed class CatalogClient
     }
 
     /// <summary>Stops the heartbeats for a handle.</summary>
-    /// <param name="mayReconnect">Whether it should still count for a while, because the clients of a server may return.</param>
+    /// <param name="mayReconnect">Whether the handle should stay open for a grace period, so that NBD clients can reconnect.</param>
     public void Forget(ulong number, bool mayReconnect = false)
     {
         lock (_lock)

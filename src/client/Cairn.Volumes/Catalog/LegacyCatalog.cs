@@ -5,8 +5,8 @@ using Cairn.Maps.Volumes;
 namespace Cairn.Volumes.Catalog;
 
 /// <summary>
-/// Answers from a pool's volume directory while the cluster is being upgraded and the monitors do not own the catalog yet. It supports what
-/// a guest needs, so that hosts can be upgraded in any order. The handles are registered as soon as the upgrade is complete.
+/// Answers queries from a pool's volume directory while the cluster is being upgraded and the monitors do not own the catalog yet. It
+/// supports what a guest needs, so that hosts can be upgraded in any order. The handles are registered as soon as the upgrade is complete.
 /// </summary>
 internal static class LegacyCatalog
 {
@@ -38,7 +38,7 @@ internal static class LegacyCatalog
             default:
                 throw new VolumeException(
                     ErrorCode.UpgradeRequired,
-                    "volumes can be used but not managed until all monitors and OSDs have been upgraded (see 'cairn versions')");
+                    "cannot manage volumes until all monitors and OSDs are upgraded (see 'cairn versions'); volumes can still be used");
         }
 
         return reply;
@@ -81,8 +81,8 @@ internal static class LegacyCatalog
                 CreatedUnixMs = s.Created.ToUnixTimeMilliseconds(),
             }));
 
-        // Any host of the clone's pool could have written its record, so a parent in another pool has to list it. Without its ancestors, a
-        // clone that needs them cannot be opened.
+        // Any client of the clone's pool could have forged the record, so a parent in another pool must list the clone as its child. A
+        // clone cannot be opened if an ancestor that it needs is omitted.
         for (VolumeState child = volume; child.Record.Parent is { } link && description.Ancestors.Count < VolumeRecord.MaxAncestors;)
         {
             IReadOnlyList<VolumeState> candidates = await ReadAsync(client, link.Pool, cancellationToken).NoContext();

@@ -4,7 +4,7 @@ using Cairn.Maps.Volumes;
 
 namespace Cairn.Volumes.Catalog;
 
-/// <summary>One open of a volume or snapshot, as the monitors have last confirmed it. Thread-safe.</summary>
+/// <summary>A handle to an open volume or snapshot, with the state that the monitors last confirmed. Thread-safe.</summary>
 internal sealed class OpenHandle
 {
     /// <inheritdoc cref="VolumeHandle.LeaseMs"/>
@@ -100,7 +100,7 @@ internal sealed class OpenHandle
         {
             throw new VolumeException(
                 ErrorCode.Unavailable,
-                "the monitors cannot check the volume: they are loading its catalog, or this client has lost access");
+                "cannot verify the volume's state: the monitors are loading the volume catalog, or this client no longer has access");
         }
     }
 
@@ -154,7 +154,7 @@ internal sealed class OpenHandle
         }
         catch (Exception e) when (e is CairnException or ObjectDisposedException)
         {
-            // The handle only delays destructive commands until then.
+            // The handle will expire. Until then, it only delays destructive commands.
         }
     }
 
@@ -162,7 +162,7 @@ internal sealed class OpenHandle
     {
         lock (_lock)
         {
-            // Replies may arrive out of order. Each is consistent in itself, so the newest of each part is too.
+            // Replies may arrive out of order. Each is self-consistent, so the newest record is valid in the newest epoch.
             Record = record is not null && record.Version >= Record.Version ? record : Record;
             VerifiedEpoch = Math.Max(VerifiedEpoch, epoch);
             _onChanged?.Invoke();

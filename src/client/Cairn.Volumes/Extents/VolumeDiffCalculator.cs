@@ -104,7 +104,9 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     public async Task<RangeSet> GetAllocatedRangesAsync(long number) => ToVolumeRanges(number, await QueryObjectAsync(
         objects => objects.GetAllocatedRangesAsync(ObjectNames.Get(number), 0, volume.Info.ObjectSize), []).NoContext());
 
-    /// <summary>Returns the ranges of the volume that an object may have changed since a snapshot, including all beyond its end.</summary>
+    /// <summary>
+    /// Returns an object's ranges, as volume offsets, that may have changed since a snapshot, including everything beyond the object's end.
+    /// </summary>
     public async Task<RangeSet> GetChangedRangesAsync(long number, long since)
     {
         ObjectRange all = new(0, volume.Info.ObjectSize);

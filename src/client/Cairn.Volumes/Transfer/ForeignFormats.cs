@@ -1,6 +1,6 @@
 namespace Cairn.Volumes.Transfer;
 
-/// <summary>Recognizes the formats that are mistaken for a raw image. The content only ever causes a refusal, never a conversion.</summary>
+/// <summary>Detects formats that are commonly mistaken for a raw image. Such input is rejected, never converted.</summary>
 internal static class ForeignFormats
 {
     public const int HeadBytes = 512;

@@ -33,14 +33,14 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
             : new RawImageReader(input, head, length ?? size, size);
     }
 
-    /// <summary>Reads the image in chunks. A new volume already reads as zeros, so those at both ends of a chunk are left out.</summary>
+    /// <summary>Reads the image in chunks, omitting each chunk's leading and trailing zeros, which a new volume does not need.</summary>
     public async IAsyncEnumerable<DiffRecord> ReadRecordsAsync(
         IProgress<long>? progress, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         long offset = 0;
         for (bool isLast = false; !isLast;)
         {
-            // One byte more than the volume has room for detects an input that is too long.
+            // Read one byte more than fits in the volume, to detect an input that is too long.
             byte[] data = new byte[Math.Clamp(size - offset + 1, ForeignFormats.HeadBytes, TransferChunks.MaxBytes)];
             ReadOnlyMemory<byte> start = offset == 0 ? head : default;
             start.CopyTo(data);

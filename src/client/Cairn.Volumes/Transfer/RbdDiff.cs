@@ -61,7 +61,7 @@ internal static class RbdDiff
             return name;
         }
 
-        // The hash keeps names apart that differ only in what is replaced or cut off.
+        // The hash distinguishes names that differ only in characters that are replaced or truncated.
         string safe = string.Concat(
             name.Take(MaxMappedChars).Select(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.' ? c : '_'));
         return safe == name ? $"rbd-{name}" : $"rbd-{safe}-{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)), 0, 4)}";

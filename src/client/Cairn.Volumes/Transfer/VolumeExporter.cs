@@ -2,7 +2,7 @@ using Cairn.Maps.Volumes;
 
 namespace Cairn.Volumes.Transfer;
 
-/// <summary>Writes images and diffs. It always reads from a snapshot, which is a temporary one for the current content.</summary>
+/// <summary>Writes images and diffs. To export a volume's current content, it reads from a temporary snapshot.</summary>
 internal sealed class VolumeExporter(VolumePool pool)
 {
     public async Task ExportImageAsync(

@@ -4,7 +4,7 @@ using Cairn.Volumes.Catalog;
 
 namespace Cairn.Volumes.Transfer;
 
-/// <summary>Imports images and diffs. Each import is a job, so the monitors keep everyone else out until it is complete.</summary>
+/// <summary>Imports images and diffs. Each import is a job, so no other client can open the volume until it completes.</summary>
 internal sealed class VolumeImporter(VolumePool pool)
 {
     public async Task<VolumeInfo> ImportImageAsync(
@@ -35,7 +35,7 @@ internal sealed class VolumeImporter(VolumePool pool)
 
                 await ApplyAsync(job.Volume, reader.ReadRecordsAsync(cancellationToken), progress, cancellationToken).NoContext();
 
-                // The completion reduces the size. What is cut off must not reappear when the volume grows.
+                // Completing the job shrinks the volume. The truncated data must not reappear if the volume grows later.
                 await job.Volume.WriteZeroesAsync(header.Size, job.Volume.Size - header.Size, false, cancellationToken).NoContext();
             },
             cancellationToken).NoContext();

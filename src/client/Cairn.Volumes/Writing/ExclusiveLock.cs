@@ -7,7 +7,7 @@ using Cairn.Volumes.Catalog;
 namespace Cairn.Volumes.Writing;
 
 /// <summary>
-/// A process's exclusive lock on a volume. The first write acquires it, and while the process owns it, it knows which objects exist. After
+/// A process's exclusive lock on a volume. The first write acquires the lock, and its owner tracks which objects exist. After
 /// a takeover by another process, the volume must be reopened before the lock can be acquired again.
 /// </summary>
 /// <param name="objects">The volume's namespace.</param>
@@ -301,7 +301,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
                 handle.Invalidate(result.Message);
             }
 
-            if (result.Status != CommandStatus.Exists) // Otherwise another client was first, and we now have the map that shows which one.
+            if (result.Status != CommandStatus.Exists) // Otherwise another client won the race, and the current map identifies it.
             {
                 throw result.Code switch
                 {

@@ -298,7 +298,7 @@ public enum ErrorCode
     /// <summary>No longer reported, because a snapshot is removed in one step.</summary>
     SnapshotRemoving = 914,
 
-    /// <summary>The volume does not match the diff's start snapshot.</summary>
+    /// <summary>The volume does not match the diff's base snapshot.</summary>
     DiffMismatch = 915,
 
     /// <summary>An import or a shrink of the volume is unfinished.</summary>

@@ -167,7 +167,7 @@ internal sealed class ShadowTreeBuilder
             throw new CrushException(
                 ErrorCode.CrushMapInvalid,
                 $"cannot build the shadow tree of uniform bucket '{original.Name}' for class '{className}': "
-                + "its items have different weights in that class");
+                + "the bucket's items do not all have the same weight for that class");
         }
 
         int id = _previous.TryGetValue(key, out int previousId) ? previousId : AllocateId();

@@ -104,7 +104,7 @@ internal static class GrantParser
         if (access == VolumeAccess.None || pool is null || words.Length != (volume is null ? 3 : id is null ? 4 : 5)
             || (id is not null && !VolumeNames.IsValidId(id)))
         {
-            error = "expected 'profile volumes pool=NAME [volume=NAME]', or the same with volumes-read-only or volumes-admin, "
+            error = "expected 'profile volumes pool=NAME [volume=NAME]' (the profile can also be volumes-read-only or volumes-admin), "
                 + $"found '{string.Join(' ', words!)}'";
             return null;
         }

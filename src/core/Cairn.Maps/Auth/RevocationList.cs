@@ -35,7 +35,8 @@ public sealed record RevocationList
     /// <summary>Returns a message that explains why a certificate is invalid and what to do about it, or null if it is valid.</summary>
     public string? GetRevocationMessage(string entity, uint generation) => IsRevoked(entity, generation)
         ? $"this certificate for {entity} has been revoked; to get a new one, run 'cairn auth token {entity} --keep-old' on a host that "
-            + $"still has access and 'cairn auth join TOKEN' on this one, or 'cairn auth issue {entity} --keep-old' if it has the CA key"
+            + "still has access, and then run 'cairn auth join TOKEN' on this host. If this host has the CA key, "
+            + $"run 'cairn auth issue {entity} --keep-old' instead"
         : null;
 
     internal static RevocationList FromWire(Wire.TrustState? wire) => wire is null ? Empty : new RevocationList

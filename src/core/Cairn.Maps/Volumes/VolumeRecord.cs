@@ -15,7 +15,7 @@ public sealed partial class VolumeRecord
         Trash is not null ? $"volume '{Name}' has been removed"
         : openedVersion < ValidFrom ? $"volume '{Name}' was restored, shrunk, overwritten by an import or removed after it was opened"
         : Fences.FirstOrDefault(f => f.Version > openedVersion && (f.Host == host || f.Host == entity)) is { } fence
-            ? $"{fence.Host} was fenced from volume '{Name}' after it opened the volume"
+            ? $"{fence.Host} was fenced from volume '{Name}' after opening the volume"
         : null;
 }
 

@@ -39,7 +39,7 @@ public static class BalancerPolicy
         {
             if (map.Osds[i] is { In: true, Up: false })
             {
-                return $"osd.{i} is down but still in, so its data may still be remapped";
+                return $"osd.{i} is down but still in, so its PGs may still be remapped";
             }
         }
 

@@ -58,7 +58,7 @@ internal static class CrushEditApplier
         int placeable = CountPlaceableReplicas(after, pool, draft.FeatureLevel, ref spent);
         return placeable < pool.Size && placeable < CountPlaceableReplicas(draft.Map, pool, draft.FeatureLevel, ref spent)
             ? $"pool '{pool.Name}' has size {pool.Size}, but after this change its CRUSH rule would map only {placeable} replica(s); "
-                + "use --force to apply it anyway"
+                + "use --force to apply the change anyway"
             : null;
     }
 

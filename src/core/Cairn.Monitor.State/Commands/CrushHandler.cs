@@ -68,7 +68,7 @@ internal static class CrushHandler
         : draft.FeatureLevel >= FeatureGates.PreservedWeights && draft.Map.Crush.Tree.FindItem(command.Item) < 0
             ? ChangeResult.Refused(
                 ErrorCode.InvalidArgument,
-                $"cannot reweight '{command.Item}': it is a bucket, so its weight is the sum of its items; "
+                $"cannot reweight '{command.Item}': it is a bucket, so its weight is the sum of its items' weights; "
                 + $"use 'cairn osd crush reweight-subtree {command.Item}' to reweight all of its OSDs")
         : CheckItemExists(draft, command.Item)
             ?? CrushEditApplier.Apply(

@@ -18,8 +18,8 @@ internal static class PoolCreateHandler
         {
             return ChangeResult.Invalid(
                 ErrorCode.InvalidName,
-                $"invalid pool name '{command.Name}': use 1 to {MaxNameLength} letters, digits, '.', '_' or '-', "
-                + "do not start with '-', and do not use '.' or '..' alone");
+                $"invalid pool name '{command.Name}': use 1 to {MaxNameLength} letters, digits, '.', '_' or '-'; "
+                + "the name must not start with '-', and must not be '.' or '..'");
         }
 
         if (map.FindPool(command.Name) is not null)

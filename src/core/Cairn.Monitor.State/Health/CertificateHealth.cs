@@ -56,7 +56,7 @@ internal static class CertificateHealth
                 HealthSeverity.HealthWarn,
                 $"CA rotation is incomplete ({(trustedCas.Next.IsEmpty ? 2 : 1)} of 3 steps completed); the old CA is still trusted",
                 1,
-                ["run 'cairn auth renew' for each client that is not always running, "
+                ["run 'cairn auth renew' for each client that does not run continuously, "
                     + "then run 'cairn auth rotate-ca' to continue the rotation"]);
         }
     }

@@ -17,7 +17,8 @@ internal static class MapHistoryHealth
             "PG_ORPHANED",
             HealthSeverity.HealthErr,
             [.. input.Stats.Osds.Where(static s => s.OrphanedPgs > 0).Select(static s =>
-                $"osd.{s.Osd} stores {s.OrphanedPgs} PG(s) from pools missing from the OSD map with no record of removal; see its log")],
+                $"osd.{s.Osd} stores {s.OrphanedPgs} PG(s) of pools that are missing from the OSD map although no removal was recorded; "
+                + "see the OSD's log")],
             n => $"{n} OSD(s) have PGs from unknown pools");
     }
 
@@ -34,7 +35,7 @@ internal static class MapHistoryHealth
                 (ulong)lost.Reporters.Length,
                 [
                     "all changes are rejected, and OSDs and clients keep using their current maps; do not restart any OSD, "
-                    + "because it cannot boot until this is resolved",
+                    + "because OSDs cannot boot until this problem is resolved",
                     "to recover, stop all monitors, restore their most recent data directories, and start them again",
                     "if those directories are lost, run 'cairn-mon promote --id NAME' to rebuild one monitor from the OSDs' maps",
                     "alternatively, to discard the data on these OSDs (for example, after disaster recovery), stop them, "

@@ -45,7 +45,8 @@ internal static class MonitorHealth
                 CultureInfo.InvariantCulture,
                 $"mon.{name} on {stat.Host} has {left >> 20} MiB available in {stat.DataDirectory} ")
                 + string.Create(CultureInfo.InvariantCulture,
-                    $"and will shut down below {min >> 20} MiB (mon_data_avail_min); free up space on that file system"));
+                    $"and will shut down if available space falls below {min >> 20} MiB (mon_data_avail_min); "
+                    + $"free up space on that file system"));
         }
 
         checks.AddIfAny("MON_DISK_CRIT", HealthSeverity.HealthErr, critical, n => $"{n} mon(s) very low on available space");

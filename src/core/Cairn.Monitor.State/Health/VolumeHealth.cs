@@ -62,10 +62,10 @@ internal static class VolumeHealth
             HealthSeverity.HealthWarn,
             [
                 .. usage.Where(static u => u.Ratio >= WarningRatio).Select(u =>
-                    $"the {u.What} of pool '{view.GetPoolName(u.Pool)}' use {(int)(u.Ratio * 100)}% of their space in the cluster map; "
-                        + "remove volumes or snapshots, or use another pool"),
+                    $"the {u.What} of pool '{view.GetPoolName(u.Pool)}' use {(int)(u.Ratio * 100)}% of the space allowed for them "
+                        + "in the cluster map; remove volumes or snapshots, or use another pool"),
             ],
-            static count => $"{count} pool limit(s) on the size of the cluster map are nearly reached");
+            static count => $"{count} per-pool limit(s) on cluster map space have almost been reached");
     }
 
     private static bool IsInterrupted(CatalogVolume volume) =>

@@ -44,7 +44,7 @@ internal static class CaRotationHandler
         if (!isNextStep)
         {
             return ChangeResult.Refused(
-                ErrorCode.Refused, "this is not the next step of the CA rotation; run 'cairn auth rotate-ca' to continue the rotation");
+                ErrorCode.Refused, "the requested change is not the next step of the CA rotation; run 'cairn auth rotate-ca' to continue");
         }
 
         draft.Map = draft.Map with { Revocations = draft.Map.Revocations with { TrustedCas = requested.Clone() } };

@@ -103,8 +103,9 @@ internal static partial class KeyRevocationHandler
             ];
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
-                $"{entity} has volumes open ({CatalogView.FormatList(open, open.Length)}), and their I/O would block until it has a new "
-                + "certificate there; pass --yes-i-really-mean-it to confirm, or issue the certificate or token with --keep-old");
+                $"{entity} has volumes open ({CatalogView.FormatList(open, open.Length)}), and I/O to them would block until a new "
+                + "certificate is installed on each of those hosts; pass --yes-i-really-mean-it to confirm, "
+                + "or issue the certificate or token with --keep-old");
         }
 
         bool isInService = ParseOsdEntity(entity) is { } osd

@@ -50,7 +50,7 @@ internal static class NamespaceLockHandler
         if (hasCatalog && MapBudget.GetLockBytes(draft.Map, id.Pool) >= MapBudget.MaxLockBytes && state.Writers.IsEmpty)
         {
             return ChangeResult.Refused(
-                ErrorCode.LimitExceeded, $"too many volumes of pool '{draft.Map.Pools[id.Pool].Name}' are locked for writing");
+                ErrorCode.LimitExceeded, $"too many volumes in pool '{draft.Map.Pools[id.Pool].Name}' are locked for writing");
         }
 
         var writer = new NamespaceWriter(command.Entity, command.Incarnation, command.Host, draft.StampUnixMs, draft.NextEpoch)

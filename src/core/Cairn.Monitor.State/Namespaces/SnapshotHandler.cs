@@ -60,11 +60,11 @@ internal static class SnapshotHandler
         bool isFull = pools.Any(p => used.GetValueOrDefault(p) >= MapBudget.MaxSnapshotBytes)
             || used.Values.Sum() >= MapBudget.MaxTotalSnapshotBytes;
         string? limit = total > MaxSnapshots ? $"the cluster would exceed the limit of {MaxSnapshots} snapshots"
-            : isFull ? "the snapshots of the pool have filled their space in the cluster map"
+            : isFull ? "the space allowed for snapshots in the cluster map is exhausted"
             : null;
         return limit is null
             ? null
-            : ChangeResult.Refused(ErrorCode.LimitExceeded, $"cannot create the snapshot: {limit}; remove some first");
+            : ChangeResult.Refused(ErrorCode.LimitExceeded, $"cannot create the snapshot: {limit}; remove some snapshots first");
     }
 
     /// <summary>Returns the map with a new snapshot of these namespaces, whose ID is <see cref="OsdMap.NewestSnapshot"/>.</summary>

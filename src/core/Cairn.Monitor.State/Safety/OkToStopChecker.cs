@@ -41,7 +41,7 @@ public static class OkToStopChecker
             : inactive.Count > 0
             ? SafetyVerdict.CreateUnsafe(
                 ErrorCode.PgUnavailable,
-                $"{inactive.Count} PG(s) are already inactive and may need any OSD to recover; for example, "
+                $"{inactive.Count} PG(s) are already inactive, and their recovery might depend on the specified OSDs; for example, "
                 + $"pg {FormatFirstExample(inactive)}",
                 [.. inactive])
             : SafetyVerdict.Safe;

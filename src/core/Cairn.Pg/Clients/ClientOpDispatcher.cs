@@ -227,7 +227,7 @@ internal sealed class ClientOpDispatcher
         // The identity is not checked on arrival, because an OSD that has just been upgraded may only learn it when it boots.
         if (op.Op.PoolIdentity != 0 && op.Op.PoolIdentity != _pg.Map.GetPoolIdentity(_pg.Id.Pool))
         {
-            _replies.Send(op, OpStatus.NoSuchPool, Eversion.Zero, [], $"pool {_pg.Id.Pool} is a different pool than in the client's map");
+            _replies.Send(op, OpStatus.NoSuchPool, Eversion.Zero, [], $"pool ID {_pg.Id.Pool} refers to another pool in the client's map");
         }
         else if (OpValidator.Validate(op.Op, _pg.Options.Limits) is { } fault)
         {

@@ -15,7 +15,7 @@ internal static class StripedObjectGuard
     private static readonly OpError StripedError = new(
         OpStatus.Striped,
         "the object is striped, and this operation would access only its first stripe unit; use 'cairn get', 'cairn put' or 'cairn rm', "
-        + "or see objects.proto for the format");
+        + "or see objects.proto for the striping format");
 
     /// <returns>Null if the step is allowed.</returns>
     public static OpError? Check(ObjectOp step, IReadOnlyList<ObjectOp> steps, WorkingObject target) =>

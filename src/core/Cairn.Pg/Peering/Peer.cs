@@ -109,7 +109,7 @@ internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
     /// <summary>Records that the writes up to this version are durable on the peer.</summary>
     public void SetLastCommitted(Eversion version)
     {
-        Invariant.Require(State == PeerState.Active && version > Committed, $"{Osd} must be active and commit writes in order");
+        Invariant.Require(State == PeerState.Active && version > Committed, $"{Osd} must be active and must commit writes in order");
         Committed = version;
     }
 

@@ -129,7 +129,7 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
         }
         else if (pg.Missing.Remove(entry.Object))
         {
-            Invariant.Require(entry.IsDelete, "a missing object must not be written, only deleted");
+            Invariant.Require(entry.IsDelete, "a write to a missing object must be a delete");
             PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
         }
     }

@@ -177,7 +177,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
                         $"mon.{member.Name} is running at {member.Address} with map e{reply.Epoch}; "
                             + (reply.HasLeader
                                 ? "the cluster still has a working quorum"
-                                : "stop it first, or promote that monitor instead"));
+                                : "stop that monitor first, or promote it instead"));
                 }
             }
             catch (RpcException) when (!cancellationToken.IsCancellationRequested)
@@ -197,7 +197,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         if (mapFinder.GetUnreachableOsds(plan.Map).ToArray() is { Length: > 0 } missing)
         {
             output.WriteLine(
-                $"no response from {string.Join(", ", missing)}; an OSD that has a map newer than {plan.Map.Epoch} will not come up, "
+                $"no response from {string.Join(", ", missing)}; any OSD with a map newer than epoch {plan.Map.Epoch} will stay down, "
                 + "and 'cairn health' will report it");
         }
 

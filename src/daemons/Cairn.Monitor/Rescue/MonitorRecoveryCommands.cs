@@ -14,7 +14,7 @@ internal static class MonitorRecoveryCommands
     private static readonly Option<string[]> Osds = new("--osd")
     {
         Description =
-            "Address of an OSD to query, as HOST:PORT (see osd_admin_addr). Use this if no OSD runs on this host. Can be repeated.",
+            "Address of an OSD to query, as HOST:PORT (see osd_admin_addr). Use this option if no OSD runs on this host. Can be repeated.",
     };
 
     private static readonly Option<string[]> Maps = new("--map")
@@ -46,7 +46,7 @@ internal static class MonitorRecoveryCommands
                 await recovery.RestoreAsync(BackupFile.Decode(await ReadFileOrStdinAsync(name, stop), name), stop);
             });
         yield return Configure(
-            new Command("promote", "Promote a surviving monitor to sole monitor after all others have been lost.") { confirm },
+            new Command("promote", "Make a surviving monitor the only monitor after all the others have been lost.") { confirm },
             (recovery, parsed, stop) => recovery.PromoteAsync(parsed.GetValue(confirm), stop));
         yield return Configure(
             new Command("rebuild", "Rebuild a monitor from the OSDs' maps after all monitors have been lost."),

@@ -178,7 +178,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         catch (IOException e)
         {
             throw new RpcException(
-                new Status(StatusCode.Internal, $"cannot list disks: {e.Message}; see \"journalctl -u 'cairn-disks@*'\" on that host"));
+                new Status(StatusCode.Internal, $"cannot list disks: {e.Message}; see \"journalctl -u 'cairn-disks@*'\" on the OSD host"));
         }
     }
 

@@ -63,7 +63,7 @@ internal static class DiskCommands
         Argument<string> diskArgument = new("disk") { Description = "Block device, or the data directory of an OSD." };
         Option<bool> confirm = new("--yes-i-really-mean-it")
             { Description = "Wipe the disk regardless of its contents, without checking with the cluster." };
-        Command zap = new("zap", "Wipe a disk that the cluster no longer needs. To also clean up the host, use 'cairn-zap-disk' instead.")
+        Command zap = new("zap", "Wipe a disk that the cluster no longer needs. To also disable the disk's OSD, use 'cairn-zap-disk'.")
         {
             diskArgument, conf, confirm,
         };

@@ -91,7 +91,7 @@ internal sealed class PgLoader(
             // This happens only with a store from an older release, which has no stored map to reveal the mismatch earlier.
             if (pgs[pg] >= first && !byEpoch[at].Pools.ContainsKey(pg.Pool))
             {
-                throw new DivergentMapException($"pg {pg} was stored at epoch {at}, but the monitors' map {at} does not contain its pool");
+                throw new DivergentMapException($"pg {pg} was stored at epoch {at}, but the monitors' map {at} has no pool {pg.Pool}");
             }
         }
 

@@ -38,8 +38,8 @@ public static partial class KnownOptions
             Min = 0, Max = 1,
         },
         new("mon_osd_min_up_ratio", OptionKind.Ratio, "0.3",
-            "Minimum fraction of OSDs that must be up for failure reports to mark an OSD down. Below this ratio, "
-            + "the reporters are more likely to be at fault.")
+            "Minimum fraction of OSDs that must be up for failure reports to mark an OSD down. If fewer OSDs are up, "
+            + "the reports are ignored, because the reporting OSDs are more likely to be at fault.")
         {
             Min = 0, Max = 1,
         },
@@ -58,7 +58,7 @@ public static partial class KnownOptions
             Min = 1, Max = 1000,
         },
         new("mon_osd_max_markdown_period", OptionKind.Duration, "600s",
-            "Period over which the times an OSD is marked down count toward mon_osd_max_markdown_count.") { Min = 1, Max = 86400 },
+            "Time window in which an OSD's mark-down events count toward mon_osd_max_markdown_count.") { Min = 1, Max = 86400 },
         new("mon_osd_markdown_backoff", OptionKind.Duration, "10s",
             "Initial delay before a flapping OSD is allowed to boot. The delay doubles each time the OSD is marked down again, "
             + "up to 32 times this value.")
@@ -101,13 +101,13 @@ public static partial class KnownOptions
             Min = 0.5, Max = 300,
         },
         new("mon_data_avail_min", OptionKind.Bytes, "64MiB",
-            "Minimum free space on a monitor's disk. Below this, the monitor shuts down so that a full disk cannot leave a partially "
+            "Minimum free space on a monitor's disk. If less space is free, the monitor shuts down to avoid leaving a partially "
             + "written log entry.")
         {
             Min = 0, Max = 1L << 50,
         },
         new("mon_disk_timeout", OptionKind.Duration, "30s",
-            "Time a monitor waits for an unresponsive disk before it exits, so that another monitor can become the leader.")
+            "Time a monitor waits for an unresponsive disk before exiting so that another monitor can become the leader.")
         {
             Min = 0.5, Max = 3600,
         },
@@ -118,7 +118,7 @@ public static partial class KnownOptions
             Min = 0.05, Max = 30,
         },
         new("mon_warn_older_version_delay", OptionKind.Duration, "1w",
-            "How long daemons may run mixed versions before a health warning is raised.")
+            "Time that daemons may run different versions before the DAEMON_OLD_VERSION health warning is raised.")
         {
             Min = 0, Max = 365 * 86400,
         },

@@ -52,7 +52,7 @@ public static partial class KnownOptions
             Min = 0.1, Max = 10,
         },
         new("osd_max_object_size", OptionKind.Bytes, "128MiB",
-            "Maximum size of an object. The minimum is the largest object of a volume.")
+            "Maximum size of an object. This limit cannot be set below 32MiB, the largest object size that a volume can use.")
         {
             Min = 32 << 20, FormerMin = 4096, Max = 1L << 32,
         },
@@ -61,7 +61,8 @@ public static partial class KnownOptions
             Min = 64, Max = 2048,
         },
         new("osd_max_write_size", OptionKind.Bytes, "90MiB",
-            "Maximum amount of data that a client may write in a single operation. The minimum is the largest object of a volume.")
+            "Maximum amount of data that a client may write in a single operation. "
+            + "This limit cannot be set below 32MiB, the largest object size that a volume can use.")
         {
             Min = 32 << 20, FormerMin = 4096, Max = 90L << 20,
         },
@@ -170,7 +171,7 @@ public static partial class KnownOptions
             Min = 0, Max = 1,
         },
         new("osd_disk_timeout", OptionKind.Duration, "30s",
-            "Time an OSD waits for an unresponsive disk before it exits, so that other OSDs can take over its PGs.")
+            "Time an OSD waits for an unresponsive disk before exiting so that other OSDs can take over its PGs.")
         {
             Min = 1, Max = 3600,
         },

@@ -348,7 +348,7 @@ public sealed class MonitorSession : IMonitorSession
         if (confirmed is not null && await firstUpdate.ConfigureAwait(false) && stream.ResponseStream.Current is var update
             && (update.FullEpoch < confirmed.Epoch || (update.Ancestor?.Epoch == confirmed.Epoch && !update.Ancestor.Equals(confirmed))))
         {
-            throw new DivergentMapException($"it lacks map {confirmed.ToMapVersion()}, which OSDs have confirmed");
+            throw new DivergentMapException($"the monitor does not have map {confirmed.ToMapVersion()}, which OSDs have confirmed");
         }
     }
 

@@ -15,7 +15,7 @@ internal static class CrushClassCommands
     private static readonly Argument<string> ClassName = CreateArgument("class", "Device class, such as hdd, ssd or nvme.");
 
     public static Command CreateSetCommand() =>
-        new Command("set-device-class", "Set the device class of OSDs. If an OSD already has a class, remove it first.")
+        new Command("set-device-class", "Set the device class of OSDs. To change an OSD's existing class, run 'rm-device-class' first.")
     {
         ClassName, CrushArguments.Osds, Force,
     }.WithAction((cli, ct) => cli.ExecuteCommandAsync(

@@ -89,7 +89,7 @@ internal static class CrushItemCommands
     {
         Argument<string> name = CreateArgument("name", "Bucket name.");
         Argument<string> type = CreateArgument("type", "Bucket type, such as host or rack.");
-        return new Command("add-bucket", "Create a bucket. Without a location, it becomes a new root.")
+        return new Command("add-bucket", "Create a bucket. If no location is given, the bucket becomes a new root.")
         {
             name, type, Location,
         }.WithAction((cli, ct) => cli.ExecuteCommandAsync(

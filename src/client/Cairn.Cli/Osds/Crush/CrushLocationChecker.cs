@@ -34,7 +34,7 @@ internal static class CrushLocationChecker
             (OsdId first, ImmutableArray<CrushLocation> location) = group.First();
             string osds = string.Join(", ", group.Select(static m => m.Osd));
             await cli.Error.WriteLineAsync(
-                $"cairn: {osds} will move out of {group.Key} at the next restart unless {Option} is updated to match. To make the move "
+                $"cairn: {osds} will move out of {group.Key} at the next restart unless {Option} is updated. To make the new location "
                 + $"permanent{(group.Count() > 1 ? ", run this for each OSD" : ", run")}: "
                 + $"cairn config set {first} {Option} \"{string.Join(' ', location.Reverse())}\"");
         }

@@ -19,7 +19,7 @@ internal static class CrushWeightSetCommands
 
     public static Command Create() => new(
         "weight-set",
-        "Manage weight sets, which override the CRUSH weights for one pool. Other pools use the compat weight set.")
+        "Manage weight sets, which override CRUSH weights. A pool without its own weight set uses the compat weight set, if one exists.")
     {
         CreateListCommand(), CreateDumpCommand(), CreateNewWeightSetCommand(), CreateNewCompatWeightSetCommand(), CreateReweightCommand(),
         CreateReweightCompatCommand(), CreateRemoveCommand(), CreateRemoveCompatCommand(),

@@ -12,7 +12,7 @@ internal static class SnapshotOperationCommands
     public static Command CreateRestoreCommand()
     {
         Argument<SnapshotPath> path = SnapshotPath.CreateArgument(
-            "volume", "Snapshot to restore, as POOL/NAME@SNAPSHOT, or POOL/NAME with --at.");
+            "volume", "Snapshot to restore, as POOL/NAME@SNAPSHOT. With --at, specify only POOL/NAME.");
         Option<string> at = new("--at")
         {
             Description =
@@ -115,7 +115,7 @@ internal static class SnapshotOperationCommands
                 VolumeInfo clone = await volumes.GetAsync(name, ct);
                 await TransferProgress.RunAsync(cli, name, null, count => volumes.Clones.FlattenAsync(clone, count, ct));
                 VolumeInfo flat = await volumes.GetAsync(clone, ct);
-                string caveat = flat.IsClone ? "; its earlier snapshots still depend on the parent until they are removed" : "";
+                string caveat = flat.IsClone ? "; snapshots taken before flattening still depend on the parent" : "";
                 VolumeCommands.ShowResult(cli, flat, $"flattened volume {flat}{caveat}");
             },
             ct));

@@ -57,5 +57,5 @@ internal sealed record SnapshotScheduleView(string Volume, IReadOnlyList<string>
     public string Sentence => Rules.Count == 0
         ? $"volume {Volume} has no snapshot schedule"
         : $"snapshot schedule for {Volume}: {string.Join(' ', Rules)}"
-            + (Expired > 0 ? $"; the next run removes {UnitFormatter.Pluralize(Expired, "existing snapshot")}" : "");
+            + (Expired > 0 ? $"; the next scheduled run will remove {UnitFormatter.Pluralize(Expired, "existing snapshot")}" : "");
 }

@@ -21,7 +21,7 @@ internal static class VolumeSnapshotCommands
         Argument<SnapshotPath[]> volumes = SnapshotPath.CreateListArgument(
             "volume",
             "Volumes to snapshot atomically, as POOL/NAME. Append @SNAPSHOT to the first volume to name the snapshots; "
-            + "otherwise they are numbered.");
+            + "otherwise the snapshots are identified by number.");
         Option<bool> freeze = new("--freeze")
         {
             Description =
@@ -119,9 +119,9 @@ internal static class VolumeSnapshotCommands
         Argument<string[]> rules = new("rule")
         {
             Description =
-                "Retention rules in UTC, such as hourly=24 daily=7 weekly=4 monthly=12 yearly=5 or 15m=8. "
-                + "They replace the current rules. Use 'none' to stop the schedule and keep its snapshots. "
-                + "If omitted, the current rules are shown.",
+                "Retention rules, such as hourly=24 daily=7 weekly=4 monthly=12 yearly=5 or 15m=8. Periods are based on UTC. "
+                + "The specified rules replace the current ones. Use 'none' to stop the schedule and keep its snapshots. "
+                + "If no rules are specified, the current rules are shown.",
             Arity = ArgumentArity.ZeroOrMore,
         };
         return new Command(
