@@ -1,3 +1,5 @@
+using Cairn.Maps.Commands;
+
 namespace Cairn.Volumes.Tests.Extents;
 
 /// <summary>Incremental backups copy what is reported here, so it must be exact to the block.</summary>
@@ -42,5 +44,39 @@ public sealed class ChangedExtentTests
 
         await volume.WriteZeroesAsync(0, Size);
         Assert.Equal([new VolumeExtent(0, Size, false)], await volume.MapAsync(0, Size).ToListAsync());
+    });
+
+    [Fact]
+    public void Mapping_and_flattening_a_huge_clone_of_a_clone_costs_no_more_than_its_data() => Simulate(async world =>
+    {
+        const long Huge = 1L << 44;
+        await using (Volume volume = await world.CreateAsync(Huge))
+        {
+            await volume.WriteAsync(Huge / 2, Bytes(1, Block));
+        }
+
+        await world.Pool.Clones.CreateAsync("v", (await world.Pool.Snapshots.CreateAsync("v")).Label, "c");
+        await world.Pool.Clones.CreateAsync("c", (await world.Pool.Snapshots.CreateAsync("c")).Label, "d");
+        int requests = world.Cluster.Requests.Count;
+        await using Volume clone = await world.Pool.OpenAsync("d", readOnly: true);
+        VolumeExtent[] expected = [new(Huge / 2, Block, true)];
+        Assert.Equal(expected, await clone.MapChangesAsync(null, 0, Huge).ToArrayAsync());
+        await world.Pool.Clones.FlattenAsync("d");
+        Assert.Equal(expected, await clone.MapChangesAsync(null, 0, Huge).ToArrayAsync());
+        Assert.InRange(world.Cluster.Requests.Count - requests, 1, 2000);
+    });
+
+    [Fact]
+    public void A_diff_fails_instead_of_waiting_if_its_base_needs_a_parent_that_the_client_cannot_read() => Simulate(async world =>
+    {
+        const string Profile = "profile volumes pool=data volume=c";
+        await world.CreateCloneAsync();
+        VolumeSnapshot since = await world.Pool.Snapshots.CreateAsync("c");
+        await world.Pool.Clones.FlattenAsync("c");
+        await world.RunAsync(new Command { AuthAdd = new() { Entity = "client.host1", Caps = new() { Mon = Profile, Osd = Profile } } });
+        await using Volume clone = await (await world.AddHostAsync("host1", "client.host1")).Pool.OpenAsync("c", readOnly: true);
+        await FailsAsync(ErrorCode.PermissionDenied, ListAsync());
+
+        async Task ListAsync() => await clone.MapChangesAsync(since.Id, 0, clone.Size).ToArrayAsync();
     });
 }

@@ -118,6 +118,15 @@ public sealed class ImportTests
         Assert.Equal(Huge, (await world.Pool.Transfer.ImportDiffAsync("v", new MemoryStream(diff))).Volume.Size);
     });
 
+    [Fact]
+    public void A_forced_import_of_a_diff_that_does_not_apply_leaves_the_guest_connected() => Simulate(async world =>
+    {
+        await world.CreateWithSnapshotAsync();
+        await using Volume guest = await (await world.AddHostAsync("host1")).Pool.OpenAsync("v");
+        await FailsAsync(ErrorCode.DiffMismatch, world.Pool.Transfer.ImportDiffAsync("v", CreateDiff("s", "t", guest.Size), force: true));
+        await WriteAsync(guest, 0, 3);
+    });
+
     /// <summary>Creates a diff that fills the first block with nines.</summary>
     internal static MemoryStream CreateDiff(string? from, string? to, long size) => new(
     [

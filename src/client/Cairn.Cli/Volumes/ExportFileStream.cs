@@ -98,14 +98,31 @@ internal sealed class ExportFileStream : Stream
             return;
         }
 
-        _file.Write(buffer);
+        try
+        {
+            _file.Write(buffer);
+        }
+        catch (ArgumentOutOfRangeException e)
+        {
+            throw CreateTooLargeException(e);
+        }
     }
 
     public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
 
     public override void Flush() => _file.Flush(flushToDisk: true);
 
-    public override void SetLength(long value) => _file.SetLength(value);
+    public override void SetLength(long value)
+    {
+        try
+        {
+            _file.SetLength(value);
+        }
+        catch (ArgumentOutOfRangeException e)
+        {
+            throw CreateTooLargeException(e);
+        }
+    }
 
     public override long Seek(long offset, SeekOrigin origin) => _file.Seek(offset, origin);
 
@@ -121,4 +138,8 @@ internal sealed class ExportFileStream : Stream
 
         base.Dispose(disposing);
     }
+
+    /// <param name="error">The exception with which .NET reports EFBIG.</param>
+    private static IOException CreateTooLargeException(ArgumentOutOfRangeException error) =>
+        new("the volume is larger than the largest file that the target file system supports; use 'cairn volume export-diff'", error);
 }

@@ -15,6 +15,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     private readonly ObjectBitmap _objects = new();
     private readonly SemaphoreSlim _queryLock = new(1, 1);
     private readonly int _shift = int.Log2(parent.Info.ObjectSize);
+    private long[]? _listed;
 
     public Volume Volume => parent;
 
@@ -68,15 +69,25 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         long from, long to, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
         to = Math.Min(to, Objects);
-        while (from < to)
+        long[]? listed = to - from > ObjectBitmap.MaxProbedObjects
+            ? _listed ??= await parent.Extents.ListObjectsAsync(cancellationToken).NoContext()
+            : null;
+        foreach (long number in listed?.Where(n => n >= from && n < to) ?? EnumerateCandidates(from, to))
         {
             cancellationToken.ThrowIfCancellationRequested();
-            if (await HasObjectAsync(from).NoContext())
+            if (await HasObjectAsync(number).NoContext())
             {
-                yield return from;
+                yield return number;
             }
+        }
+    }
 
-            from = _objects.FindNext(from + 1, to); // This also stops at objects whose state is not known yet.
+    /// <summary>Enumerates the objects that the parent has, and those whose state is not known yet.</summary>
+    private IEnumerable<long> EnumerateCandidates(long from, long to)
+    {
+        for (long number = from; number < to; number = _objects.FindNext(number + 1, to))
+        {
+            yield return number;
         }
     }
 

@@ -29,8 +29,8 @@ internal sealed class ExtentMapper(Volume volume)
         long end = Math.Min(offset + length, volume.Size);
         VolumeExtent last = new(offset, 0, false);
         (ParentLayer? Parent, long First, BitArray Exists) found = (null, 0, new BitArray(0));
-        long[]? listed = volume.View.Parent is null && (end - offset) >> _shift > ObjectBitmap.MaxProbedObjects
-            ? await volume.Changes.ListOwnChangedObjectsAsync(null, cancellationToken).NoContext()
+        long[]? listed = (end - offset) >> _shift > ObjectBitmap.MaxProbedObjects
+            ? await ListObjectsAsync(cancellationToken).NoContext()
             : null;
         for (long next; offset < end; offset = next)
         {
@@ -71,6 +71,19 @@ internal sealed class ExtentMapper(Volume volume)
             yield return last;
         }
     }
+
+    /// <summary>Returns the numbers of all objects that the volume may have or inherit, in ascending order.</summary>
+    public Task<long[]> ListObjectsAsync(CancellationToken cancellationToken) => volume.QueryAsync(async view =>
+    {
+        SortedSet<long> numbers = [.. await volume.Changes.ListOwnChangedObjectsAsync(null, cancellationToken).NoContext()];
+        IAsyncEnumerable<long>? inherited = view.Parent?.ListObjectsAsync(0, long.MaxValue, cancellationToken);
+        await foreach (long number in (inherited ?? AsyncEnumerable.Empty<long>()).NoContext())
+        {
+            numbers.Add(number);
+        }
+
+        return numbers.ToArray();
+    });
 
     /// <param name="exists">Which objects exist, starting at <paramref name="first"/>.</param>
     private async Task<IEnumerable<VolumeExtent>> GetBatchExtentsAsync(ReadView view, long from, long to, BitArray exists, long first)

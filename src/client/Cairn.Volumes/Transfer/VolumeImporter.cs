@@ -30,7 +30,8 @@ internal sealed class VolumeImporter(VolumePool pool)
             {
                 if (job.Job.Kind == VolumeJobKind.ImportDiff)
                 {
-                    await VerifyBaseAsync(job, header.From, cancellationToken).NoContext();
+                    Volume before = job.Volume.AtSnapshot((long)job.Job.UndoSnapshot);
+                    await VerifyBaseAsync(before, job.Volume.Info, header.From, job.Job.Snapshot, cancellationToken).NoContext();
                 }
 
                 await ApplyAsync(job.Volume, reader.ReadRecordsAsync(cancellationToken), progress, cancellationToken).NoContext();
@@ -73,11 +74,10 @@ internal sealed class VolumeImporter(VolumePool pool)
             cancellationToken);
 
     /// <summary>Compares data, because a range that has been restored counts as changed although it is identical.</summary>
-    private static async Task VerifyBaseAsync(RunningJob job, string? from, CancellationToken cancellationToken)
+    private static async Task VerifyBaseAsync(
+        Volume current, VolumeInfo volume, string? from, ulong fromId, CancellationToken cancellationToken)
     {
-        Volume current = job.Volume.AtSnapshot((long)job.Job.UndoSnapshot);
-        Volume? baseline = from is null ? null : job.Volume.AtSnapshot((long)job.Job.Snapshot);
-        VolumeInfo volume = job.Volume.Info;
+        Volume? baseline = from is null ? null : current.AtSnapshot((long)fromId);
         VolumeException CreateMismatch() => new(
             ErrorCode.DiffMismatch,
             from is null
@@ -140,8 +140,8 @@ internal sealed class VolumeImporter(VolumePool pool)
                 $"this diff has already been applied: volume {volume} has a snapshot '{header.To}'", ErrorCode.SnapshotExists);
         }
 
-        string from = header.From is null ? "" : found.Snapshots.FirstOrDefault(s => s.Name == header.From) is { } snapshot
-            ? $"{snapshot.Id}"
+        ulong fromId = header.From is null ? 0 : found.Snapshots.FirstOrDefault(s => s.Name == header.From) is { } snapshot
+            ? snapshot.Id
             : throw new VolumeException(
                 ErrorCode.DiffMismatch,
                 $"the diff is based on snapshot '{header.From}', which volume {volume} does not have; import the earlier diffs first, "
@@ -159,6 +159,17 @@ internal sealed class VolumeImporter(VolumePool pool)
             }
         }
 
+        if (force && found is { Record.Job: null, Handles.Count: > 0 })
+        {
+            // The job would disconnect the volume's users before it could find out that the diff does not apply.
+            Volume current = await pool.Snapshots.OpenTemporaryAsync(volume, cancellationToken).NoContext();
+            await using (current.NoContext())
+            {
+                await VerifyBaseAsync(current, volume, header.From, fromId, cancellationToken).NoContext();
+            }
+        }
+
+        string from = fromId == 0 ? "" : $"{fromId}";
         VolumeBeginJob begin = new() { Kind = VolumeJobKind.ImportDiff, Size = (ulong)header.Size, NewSnapshot = header.To ?? "" };
         return await pool.BeginJobAsync(volume, new() { BeginJob = begin, Snapshot = from, Force = force }, cancellationToken).NoContext();
     }

@@ -7,7 +7,10 @@ namespace Cairn.Volumes.Writing;
 /// Retries volume operations that the cluster has rejected. The user of a block device cannot handle "no space left", so the operation
 /// waits and is retried, and the volume reports what it is waiting for.
 /// </summary>
-internal sealed class RetryPolicy(TimeProvider time)
+/// <param name="owner">
+/// For content whose access rights the monitors have not checked, the policy of the open volume. It handles all errors but a denial.
+/// </param>
+internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 
@@ -33,6 +36,12 @@ internal sealed class RetryPolicy(TimeProvider time)
     {
         if (error.Status == CairnStatus.OutcomeUnknown)
         {
+            return;
+        }
+
+        if (owner is not null)
+        {
+            await (error.Status == CairnStatus.PermissionDenied ? Task.FromException(error) : owner.WaitAsync(error)).NoContext();
             return;
         }
 
