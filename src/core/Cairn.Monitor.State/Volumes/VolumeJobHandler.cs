@@ -153,8 +153,8 @@ internal static class VolumeJobHandler
         VolumeHandle[] writers =
             [.. editor.GetUsers(volume).Where(h => h.RunsJob || (h.Writable && state.FindWriter(h.Entity, h.Client.Id) is not null))];
         VolumeRefusedException.ThrowIf(
-            writers.Length == 0 ? null : $"cannot flatten volume '{editor.GetPath(volume)}': it is being written by "
-                + $"{CatalogView.FormatUsers(writers)}, which is responsible for flattening it in the background",
+            writers.Length == 0 ? null : $"cannot flatten volume '{editor.GetPath(volume)}': it is open for writing on "
+                + $"{CatalogView.FormatUsers(writers)}; that client will flatten it in the background",
             writers.All(static h => h.RunsJob) ? ErrorCode.VolumeBusy : ErrorCode.VolumeInUse);
         return volume;
     }

@@ -39,7 +39,7 @@ internal static class VolumeLockHandler
             VolumeHandle[] owners = [.. FindLiveOwners(editor, volume!, command)];
             VolumeRefusedException.ThrowIf(
                 owners.Length == 0 ? null
-                : command.PreservesContent ? $"volume '{editor.GetPath(volume!)}' is being written by {CatalogView.FormatUsers(owners)}"
+                : command.PreservesContent ? $"volume '{editor.GetPath(volume!)}' is open for writing on {CatalogView.FormatUsers(owners)}"
                 : volume!.Record.StrictLock && !owners.All(static h => h.RunsJob)
                     ? $"volume '{editor.GetPath(volume)}' has a strict lock, which is held by {CatalogView.FormatUsers(owners)}; stop that "
                         + $"client, or run 'cairn volume break-lock {editor.GetPath(volume)}'"

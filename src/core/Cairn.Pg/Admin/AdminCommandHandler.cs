@@ -96,7 +96,7 @@ internal sealed class AdminCommandHandler(
         foreach (OsdId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
-            if (peer.BackfillStarted.Covers(item.Object))
+            if (peer.LastBackfillStarted.Covers(item.Object))
             {
                 peer.Missing?.Set(new MissingItem(item.Object, entry.Version, Eversion.Zero));
             }

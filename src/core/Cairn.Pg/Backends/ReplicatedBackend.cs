@@ -25,7 +25,7 @@ internal static class ReplicatedBackend
     public static RepOp GetRepOpForPeer(Peer peer, RepOp write)
     {
         LogEntry entry = write.Entry;
-        if (!peer.BackfillStarted.Covers(entry.Object))
+        if (!peer.LastBackfillStarted.Covers(entry.Object))
         {
             return write with { Transaction = new StoreTransaction(), LogOnly = true };
         }

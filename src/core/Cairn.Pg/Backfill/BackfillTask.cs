@@ -57,7 +57,7 @@ internal sealed class BackfillTask
         (_pg, _locks, _writeReplicator, _recoveryManager, _scheduler, _manager, _target) = (pg, locks, writeReplicator, recoveryManager,
             scheduler, manager, target);
         _completedUpTo = _reportedUpTo = target.Info.LastBackfill;
-        target.SetBackfillStarted(_completedUpTo);
+        target.SetLastBackfillStarted(_completedUpTo);
         _digestUpTo = _completedUpTo.Last;
     }
 
@@ -75,7 +75,7 @@ internal sealed class BackfillTask
             return;
         }
 
-        if (_target.BackfillStarted.IsComplete)
+        if (_target.LastBackfillStarted.IsComplete)
         {
             UpdateProgress(); // An object that could not be sent during the scan may have been recovered since.
             return;
@@ -98,7 +98,7 @@ internal sealed class BackfillTask
 
     private void AdvanceScan()
     {
-        var localObjects = _pg.Catalog.ListObjects(_pg.Id, _target.BackfillStarted.Last, ListBatch);
+        var localObjects = _pg.Catalog.ListObjects(_pg.Id, _target.LastBackfillStarted.Last, ListBatch);
         int index = 0;
         bool localAtEnd = localObjects.Count < ListBatch;
         while (_outstanding.Count < _pg.Options.RecoveryMaxActive)
@@ -111,7 +111,7 @@ internal sealed class BackfillTask
 
             if (index == localObjects.Count && !localAtEnd)
             {
-                localObjects = _pg.Catalog.ListObjects(_pg.Id, _target.BackfillStarted.Last, ListBatch);
+                localObjects = _pg.Catalog.ListObjects(_pg.Id, _target.LastBackfillStarted.Last, ListBatch);
                 index = 0;
                 localAtEnd = localObjects.Count < ListBatch;
             }
@@ -159,7 +159,7 @@ internal sealed class BackfillTask
     private ObjectId? FindUncommittedRemoval(ObjectId? remote, ObjectId? local)
     {
         ObjectId? next = remote is null || (local is not null && local.CompareTo(remote) < 0) ? local : remote;
-        return _locks.FindFirstUncommitted(id => !_target.BackfillStarted.Covers(id) && (next is null || id.CompareTo(next) < 0));
+        return _locks.FindFirstUncommitted(id => !_target.LastBackfillStarted.Covers(id) && (next is null || id.CompareTo(next) < 0));
     }
 
     /// <summary>
@@ -359,7 +359,7 @@ internal sealed class BackfillTask
 
     private void MarkScanned(BackfillCursor cursor)
     {
-        _target.SetBackfillStarted(cursor);
+        _target.SetLastBackfillStarted(cursor);
         if (cursor.Last is { } id)
         {
             _scanned.Enqueue(id);
@@ -382,7 +382,7 @@ internal sealed class BackfillTask
             _completedSinceReport++;
         }
 
-        if (_target.BackfillStarted.IsComplete && _scanned.Count == 0 && !_isFinishing)
+        if (_target.LastBackfillStarted.IsComplete && _scanned.Count == 0 && !_isFinishing)
         {
             _isFinishing = true;
             _completedUpTo = BackfillCursor.Complete;

@@ -58,7 +58,7 @@ internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
     public Eversion Committed { get; private set; }
 
     /// <summary>How far backfill has scanned and sent. It is at or ahead of <see cref="PgInfo.LastBackfill"/>.</summary>
-    public BackfillCursor BackfillStarted { get; private set; } = info.LastBackfill;
+    public BackfillCursor LastBackfillStarted { get; private set; } = info.LastBackfill;
 
     /// <summary>Records the peer's missing set, which it has reported or which must be empty.</summary>
     /// <param name="common">The newest version that its log has in common with ours.</param>
@@ -87,7 +87,7 @@ internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
     public void BeginActivation()
     {
         Invariant.Require(State == PeerState.MissingKnown, $"the missing set of {Osd} must be known before it is activated");
-        BackfillStarted = RestartsBackfill ? BackfillCursor.Start : Info.LastBackfill;
+        LastBackfillStarted = RestartsBackfill ? BackfillCursor.Start : Info.LastBackfill;
     }
 
     /// <summary>Called when the peer has durably adopted our log.</summary>
@@ -103,7 +103,10 @@ internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
     public void OnAllActivated(Eversion head, Epoch started, Epoch interval)
     {
         Invariant.Require(State == PeerState.Active, $"{Osd} must be active before the PG serves I/O");
-        Info = Info with { LastUpdate = head, LastEpochStarted = started, LastIntervalStarted = interval, LastBackfill = BackfillStarted };
+        Info = Info with
+        {
+            LastUpdate = head, LastEpochStarted = started, LastIntervalStarted = interval, LastBackfill = LastBackfillStarted,
+        };
     }
 
     /// <summary>Records that the writes up to this version are durable on the peer.</summary>
@@ -117,13 +120,14 @@ internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
     public void MarkUpToDate(Eversion head, Eversion tail) => Info = Info with { LastUpdate = head, LastComplete = head, LogTail = tail };
 
     /// <summary>Advances the position that backfill has scanned to.</summary>
-    public void SetBackfillStarted(BackfillCursor cursor) => BackfillStarted = cursor;
+    public void SetLastBackfillStarted(BackfillCursor cursor) => LastBackfillStarted = cursor;
 
     /// <summary>Advances the position up to which backfill is durable on the peer.</summary>
     public void SetLastBackfill(BackfillCursor cursor)
     {
         Invariant.Require(
-            cursor.CompareTo(BackfillStarted) <= 0, $"last_backfill of {Osd} must not be beyond the last object sent to that OSD");
+            cursor.CompareTo(LastBackfillStarted) <= 0,
+            $"last_backfill of {Osd} must not be beyond the last object sent to that OSD");
         Info = Info with { LastBackfill = cursor };
     }
 

@@ -15,7 +15,7 @@ namespace Cairn.Pg.RecoveryControl;
 
 /// <summary>
 /// Drives an active PG to clean. Log-based recovery comes first (<see cref="RecoveryScheduler"/>), then backfill
-/// (<see cref="BackfillManager"/>). Then the up set becomes the acting set (<see cref="PgTempReleaser"/>), and strays are removed
+/// (<see cref="BackfillManager"/>). Then the up set becomes the acting set (<see cref="PgTempRemover"/>), and strays are removed
 /// (<see cref="CleanStateTracker"/>). Work that moves data waits for its reservations.
 /// </summary>
 /// <remarks>Source: Ceph documentation, "Recovery" and "Backfill".</remarks>
@@ -28,7 +28,7 @@ internal sealed class RecoveryCoordinator
     private readonly RecoveryScheduler _scheduler;
     private readonly BackfillManager _backfills;
     private readonly Scrubber _scrub;
-    private readonly PgTempReleaser _pgTempReleaser;
+    private readonly PgTempRemover _pgTempRemover;
     private readonly CleanStateTracker _cleanStateTracker;
     private readonly PrimaryReservation _reservations;
     private long _retryAtMs = long.MaxValue;
@@ -50,7 +50,7 @@ internal sealed class RecoveryCoordinator
         _scheduler = scheduler;
         _backfills = backfills;
         _scrub = scrub;
-        _pgTempReleaser = new PgTempReleaser(pg);
+        _pgTempRemover = new PgTempRemover(pg);
         _cleanStateTracker = new CleanStateTracker(pg, lease, writeReplicator, backfills, scrub);
         _reservations = new PrimaryReservation(pg, OnReserved, OnReservationLost);
     }
@@ -198,7 +198,7 @@ internal sealed class RecoveryCoordinator
                 _backfills.Advance();
                 break;
             case RecoveryPhase.WaitPgTemp:
-                _pgTempReleaser.SendRequest();
+                _pgTempRemover.SendRequest();
                 break;
             case RecoveryPhase.None when _cleanStateTracker.TryMarkClean():
                 _scheduler.EndInterval();
@@ -242,7 +242,7 @@ internal sealed class RecoveryCoordinator
             return held ? RecoveryPhase.None : RecoveryPhase.Backfill;
         }
 
-        return _pgTempReleaser.IsNeeded ? RecoveryPhase.WaitPgTemp : RecoveryPhase.None;
+        return _pgTempRemover.IsNeeded ? RecoveryPhase.WaitPgTemp : RecoveryPhase.None;
     }
 
     private void RequestReservations()

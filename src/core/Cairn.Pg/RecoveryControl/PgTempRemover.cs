@@ -7,7 +7,7 @@ namespace Cairn.Pg.RecoveryControl;
 /// <summary>
 /// Requests that the monitor clear <c>pg_temp</c> once all backfills are complete, so that the up set becomes the acting set.
 /// </summary>
-internal sealed class PgTempReleaser(PgContext pg)
+internal sealed class PgTempRemover(PgContext pg)
 {
     private long _requestedAtMs;
 
