@@ -89,6 +89,25 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await VolumeCluster.RunAsync("qemu-io", "-f", "raw", volumes.GetUri("latter"), "-c", "read -P 1 0 4k", "-c", "read -P 2 4k 4k");
     }
 
+    [Fact]
+    public async Task An_idle_virtual_machine_keeps_its_strict_lock_through_a_restart_of_the_server()
+    {
+        string uri = await volumes.CreateAsync("strict", "4M");
+        await volumes.Cluster.CairnAsync("volume", "set", "vms/strict", "lock", "strict");
+        await using (VirtualDisk disk = await VirtualDisk.StartAsync(volumes, "strict"))
+        {
+            await VolumeCluster.RunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 1 0 4k");
+            await volumes.KillServerAsync();
+            await volumes.StartServerAsync();
+            await Hang.UntilAsync(async () => (await volumes.Cluster.CairnAsync("volume", "status", "vms/strict", "-f", "json"))
+                .Contains($"[{volumes.Server.Id}]", StringComparison.Ordinal));
+            await VolumeCluster.RunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 2 0 4k");
+            Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 3 0 4k")).ExitCode);
+        }
+
+        await volumes.WaitUntilClosedAsync("strict");
+    }
+
     /// <summary>As in a live migration, the other host still owns the lock when the virtual machine returns.</summary>
     [Fact]
     public async Task A_writer_returns_to_a_host_whose_server_was_killed_and_restarted()

@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using Cairn.Nbd.Serving;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -5,7 +6,7 @@ namespace Cairn.Nbd.Tests.Serving;
 
 public sealed class ReconnectRegistryTests : IDisposable
 {
-    private static readonly ExportBinding Binding = new(ClientProcess.Identify(Environment.ProcessId)!.Value, "a b\n/é", 1, "id", 2, 3);
+    private readonly ExportBinding _binding = new(ClientProcess.Identify(Environment.ProcessId)!.Value, "a b\n/é", 1, "id", 2, 3);
 
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("cairn-");
 
@@ -15,15 +16,15 @@ public sealed class ReconnectRegistryTests : IDisposable
     public void Only_a_connection_that_the_server_has_ended_is_resumed()
     {
         ReconnectRegistry server = StartServer();
-        server.Add(Binding);
+        server.Add(_binding);
         Assert.Null(Find(server));
-        Assert.Equal(Binding, Find(StartServer()));
+        Assert.Equal(_binding, Find(StartServer()));
 
-        server.Remove(Binding, mayReconnect: true);
-        Assert.Equal((Binding, Binding), (Find(server), Find(StartServer())));
+        server.Remove(_binding, mayReconnect: true);
+        Assert.Equal((_binding, _binding), (Find(server), Find(StartServer())));
 
-        server.Add(Binding);
-        server.Remove(Binding, mayReconnect: false);
+        server.Add(_binding);
+        server.Remove(_binding, mayReconnect: false);
         Assert.Null(Find(server));
         Assert.Empty(_directory.GetFiles());
     }
@@ -31,14 +32,45 @@ public sealed class ReconnectRegistryTests : IDisposable
     [Fact]
     public void A_process_that_has_exited_is_forgotten()
     {
-        ExportBinding earlier = Binding with { Process = Binding.Process with { StartTime = TimeSpan.Zero } };
+        ExportBinding earlier = _binding with { Process = _binding.Process with { StartTime = TimeSpan.Zero } };
         ReconnectRegistry server = StartServer();
         server.Add(earlier);
         server.Remove(earlier, mayReconnect: true);
         Assert.Empty(_directory.GetFiles());
     }
 
-    private static ExportBinding? Find(ReconnectRegistry server) => server.FindInterrupted(Binding.Process, Binding.Name);
+    [Fact]
+    public void A_displaced_client_remains_displaced_when_it_reconnects_to_the_next_server()
+    {
+        ReconnectRegistry server = StartServer();
+        ExportBinding again = _binding with { };
+        server.Add(_binding);
+        server.AdvanceRole(_binding, ClientRole.Displaced);
+        server.AdvanceRole(_binding, ClientRole.Writer);
+        StartServer().Add(again);
+        Assert.Equal(ClientRole.Displaced, again.Role);
+    }
+
+    [Fact]
+    public void A_client_uses_its_volume_until_it_closes_the_socket_of_the_lost_connection()
+    {
+        using Socket listener = ListenerSocketFactory.ListenUnix(Path.Combine(_directory.FullName, "socket"));
+        using Socket client = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        client.Connect(listener.LocalEndPoint!);
+        ExportBinding binding;
+        using (Socket accepted = listener.Accept())
+        {
+            StartServer().Add(binding = _binding with { Socket = UnixSocketDiagnostics.FindPeer(accepted.SafeHandle) });
+        }
+
+        Assert.True(StartServer().IsInUse(binding));
+        client.Dispose();
+
+        // A kernel without unix_diag shows only that the process is running.
+        Assert.Equal(binding.Socket == 0, StartServer().IsInUse(binding));
+    }
+
+    private ExportBinding? Find(ReconnectRegistry server) => server.FindInterrupted(_binding.Process, _binding.Name);
 
     private ReconnectRegistry StartServer() => new(Path.Combine(_directory.FullName, "socket"), NullLogger.Instance);
 }

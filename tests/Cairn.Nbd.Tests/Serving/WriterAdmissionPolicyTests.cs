@@ -116,6 +116,19 @@ public sealed class WriterAdmissionPolicyTests
             ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeLockException>(() => policy.AdmitAsync(second).WaitAsync(Limit)));
     }
 
+    [Fact]
+    public async Task A_strict_lock_refuses_a_second_remote_client_of_the_same_server()
+    {
+        await using VolumeTestContext world = new();
+        await using Volume volume = await world.CreateAsync(1 << 20);
+        await world.Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = true }).WaitAsync(Limit);
+        WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
+        Task AdmitAsync(string peer) => policy.AdmitAsync(policy.Register(volume, static () => null, peer)).WaitAsync(Limit);
+        await AdmitAsync("client.a 10.0.0.1");
+        await AdmitAsync("client.a 10.0.0.1"); // Its second connection.
+        ErrorAssert.Is(ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeLockException>(() => AdmitAsync("client.b 10.0.0.2")));
+    }
+
     [Theory]
     [InlineData("vms/db", "vms/db", false)]
     [InlineData("vms/db:shared", "vms/db", true)]

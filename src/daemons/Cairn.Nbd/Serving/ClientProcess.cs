@@ -5,7 +5,10 @@ using System.Net.Sockets;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>A process on this host. The start time, relative to system boot, distinguishes it from others that have had its ID.</summary>
-internal readonly record struct ProcessIdentity(int Id, TimeSpan StartTime);
+internal readonly record struct ProcessIdentity(int Id, TimeSpan StartTime)
+{
+    public bool IsRunning => ClientProcess.Identify(Id) == this;
+}
 
 /// <summary>
 /// Identifies the process at the other end of a local connection. Its start time shows whether it can have used a volume before. A newly

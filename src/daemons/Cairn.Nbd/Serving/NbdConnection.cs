@@ -26,6 +26,7 @@ internal sealed class NbdConnection(
 {
     private readonly string _client = socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
     private readonly bool _isLocal = socket.RemoteEndPoint is not IPEndPoint { Address: var address } || IPAddress.IsLoopback(address);
+    private readonly IPAddress? _address = (socket.RemoteEndPoint as IPEndPoint)?.Address;
     private IByteChannel _channel = identity is null ? new LoopChannel(socket, loop) : new SocketChannel(socket);
     private ClientPermissions? _caller;
     private Export? _export;
@@ -67,7 +68,10 @@ internal sealed class NbdConnection(
             if (_export is { } export)
             {
                 logger.ClientDisconnected(_client, export.Volume.Info.ToString());
-                await exportManager.CloseAsync(export, _mayReconnect).ConfigureAwait(false);
+
+                // A strict lock is not released for a restart of the server. The next server takes it over, as after a crash.
+                bool keepsLock = _mayReconnect && stopping.IsCancellationRequested && export.Volume.Info.HasStrictLock;
+                await (keepsLock ? Task.CompletedTask : exportManager.CloseAsync(export, _mayReconnect)).ConfigureAwait(false);
             }
         }
     }
@@ -79,7 +83,9 @@ internal sealed class NbdConnection(
         (_channel as LoopChannel)?.MarkEstablished();
         RequestBudget.Share share = budget.CreateShare(_usage);
         ReplySender sender = new(_channel, identity is null ? loop : null, share.Release);
-        VolumeClient client = exportManager.WriterAdmissionPolicy.Register(export.Volume, () => ClientProcess.FindStartTime(socket));
+        VolumeClient client = exportManager.WriterAdmissionPolicy.Register(
+            export.Volume, () => ClientProcess.FindStartTime(socket), $"{_caller?.Entity} {_address}");
+        using CancellationTokenRegistration watch = export.Volume.ExclusiveLock.LostToken.Register(() => AdvanceRole(ClientRole.Displaced));
         TransmissionLoop transmission = new(
             input,
             sender,
@@ -87,7 +93,7 @@ internal sealed class NbdConnection(
             negotiatedOptions,
             share,
             () => exportManager.IsAuthorized(export.Volume, _caller),
-            () => exportManager.WriterAdmissionPolicy.AdmitAsync(client),
+            () => AdmitAsync(client),
             OnLockLostAsync);
         // On shutdown, reading stops, but requests that were already received are completed.
         using (stopping.UnsafeRegister(static s => ShutdownReceive((Socket)s!), socket))
@@ -102,6 +108,25 @@ internal sealed class NbdConnection(
                 // A local connection breaks only if one end closes it or exits.
                 _mayReconnect |= !transmission.DisconnectedCleanly && (stopping.IsCancellationRequested || !_isLocal);
             }
+        }
+    }
+
+    private async Task AdmitAsync(VolumeClient client)
+    {
+        if (_binding?.Role == ClientRole.Displaced && !client.Volume.Lost.IsCompleted)
+        {
+            throw new VolumeLockException(WriterAdmissionPolicy.DisplacedReason);
+        }
+
+        await exportManager.WriterAdmissionPolicy.AdmitAsync(client).ConfigureAwait(false);
+        AdvanceRole(ClientRole.Writer);
+    }
+
+    private void AdvanceRole(ClientRole role)
+    {
+        if (_binding is not null)
+        {
+            reconnects!.AdvanceRole(_binding, role);
         }
     }
 
@@ -139,7 +164,8 @@ internal sealed class NbdConnection(
                 _usage = await ticket.AdmitAsync().ConfigureAwait(false);
                 if (FindProcess() is { } process)
                 {
-                    reconnects!.Add(_binding = _export!.Bind(process, _exportName));
+                    uint peer = UnixSocketDiagnostics.FindPeer(socket.SafeHandle);
+                    reconnects!.Add(_binding = _export!.Bind(process, _exportName) with { Socket = peer });
                 }
             }
 

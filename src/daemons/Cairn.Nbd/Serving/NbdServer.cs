@@ -21,6 +21,9 @@ internal sealed class NbdServer(
     /// </summary>
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(8);
 
+    /// <summary>How long new clients wait until the volumes of the previous server's clients have been reopened and locked.</summary>
+    private static readonly TimeSpan ReopenTimeout = TimeSpan.FromSeconds(5);
+
     /// <summary>Each connection has buffers of up to 200 KiB, in addition to its requests.</summary>
     private readonly ConnectionLimiter _limiter = new(
         maxConnections: Math.Min(2048, OpenFileLimit.Max / 4), maxHandshakes: Math.Min(1024, OpenFileLimit.Max / 8), identity.Time, logger);
@@ -53,6 +56,11 @@ internal sealed class NbdServer(
         logger.Listening(listening.LocalEndPoint!.ToString()!);
         ReconnectRegistry? reconnects =
             listening.AddressFamily == AddressFamily.Unix ? new(listening.LocalEndPoint.ToString()!, logger) : null;
+        IdleClientProxy[] proxies =
+            [.. (reconnects?.Inherited ?? []).Select(b => new IdleClientProxy(exportManager, reconnects!, b, identity.Time))];
+        Array.ForEach(proxies, proxy => Track(proxy.RunAsync(stopping)));
+        await Task.WhenAll(proxies.Select(static p => p.Ready)).WaitAsync(ReopenTimeout, identity.Time, stopping)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         using (listening)
         {
             while (!stopping.IsCancellationRequested)
@@ -98,7 +106,11 @@ internal sealed class NbdServer(
             socket, EventLoop.GetNextClientLoop(), requiresTls ? identity : null, exportManager, reconnects, budget, ticket, logger);
         // This also ends a send to a peer that does not read, and frees the descriptor before the next connection is accepted.
         ticket.HandshakeCanceled.Register(connection.Abort);
-        Task running = Task.Run(() => connection.RunAsync(stopping), CancellationToken.None);
+        Track(Task.Run(() => connection.RunAsync(stopping), CancellationToken.None));
+    }
+
+    private void Track(Task running)
+    {
         lock (_lock)
         {
             _connections.Add(running);

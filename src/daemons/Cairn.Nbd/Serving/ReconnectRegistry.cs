@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 using Cairn.Linux;
 using Microsoft.Extensions.Logging;
@@ -6,10 +5,29 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Nbd.Serving;
 
+/// <summary>A client's role only ever advances in this order.</summary>
+internal enum ClientRole
+{
+    Reader,
+    Writer,
+
+    /// <summary>The lock was lost while it had the volume open, so its cached data may be stale.</summary>
+    Displaced,
+}
+
 /// <summary>What a local process has opened under an export name.</summary>
 /// <param name="Snapshot">The snapshot ID, or 0 for the live volume.</param>
 /// <param name="Version">The version of the volume's record when it was opened.</param>
-internal sealed record ExportBinding(ProcessIdentity Process, string Name, long Pool, string Id, long Snapshot, ulong Version);
+internal sealed record ExportBinding(ProcessIdentity Process, string Name, long Pool, string Id, long Snapshot, ulong Version)
+{
+    /// <summary>The inode number of the client's socket, or 0 if it is unknown.</summary>
+    public uint Socket { get; init; }
+
+    /// <summary>Set by <see cref="ReconnectRegistry"/>.</summary>
+    public ClientRole Role { get; set; }
+
+    public bool IsSameClient(ExportBinding other) => Process == other.Process && Name == other.Name;
+}
 
 /// <summary>
 /// Records the connections to one Unix socket in a file beside it. NBD has no session ID: a client reconnects by name, which may refer to
@@ -25,6 +43,7 @@ internal sealed class ReconnectRegistry
     private readonly ILogger _logger;
     private readonly List<ExportBinding> _connected = [];
     private readonly List<ExportBinding> _interrupted = [];
+    private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private bool _isSaveFailing;
 
     /// <summary>Loads the connections of the previous server, all of which have been interrupted.</summary>
@@ -36,6 +55,23 @@ internal sealed class ReconnectRegistry
         using SafeFileHandle? file = UntrustedFile.TryOpenOwn(_path);
         using StreamReader? reader = file is null ? null : new StreamReader(new FileStream(file, FileAccess.Read));
         _interrupted.AddRange((reader?.ReadToEnd() ?? "").Split('\n').Select(Parse).OfType<ExportBinding>());
+        Inherited = [.. _interrupted];
+    }
+
+    /// <summary>The connections of the previous server.</summary>
+    public IReadOnlyList<ExportBinding> Inherited { get; }
+
+    /// <summary>Completes at the next change.</summary>
+    public Task Changed => Volatile.Read(ref _changed).Task;
+
+    /// <summary>Whether the client has reconnected and is still connected, or has not yet noticed that its connection was lost.</summary>
+    public bool IsInUse(ExportBinding binding)
+    {
+        lock (_lock)
+        {
+            return _connected.Exists(b => b.IsSameClient(binding) && b.Id == binding.Id) || (_interrupted.Contains(binding)
+                && binding.Process.IsRunning && (binding.Socket == 0 || UnixSocketDiagnostics.IsOpen(binding.Socket)));
+        }
     }
 
     /// <summary>Returns what the process had open under this name when it lost its connection, or null if it is not reconnecting.</summary>
@@ -52,9 +88,22 @@ internal sealed class ReconnectRegistry
     {
         lock (_lock)
         {
-            _interrupted.RemoveAll(b => b.Process == binding.Process && b.Name == binding.Name);
+            binding.Role = _interrupted.Where(binding.IsSameClient).Select(static b => b.Role).DefaultIfEmpty().Max();
+            _interrupted.RemoveAll(binding.IsSameClient);
             _connected.Add(binding);
             Save();
+        }
+    }
+
+    public void AdvanceRole(ExportBinding binding, ClientRole role)
+    {
+        lock (_lock)
+        {
+            if (role > binding.Role)
+            {
+                binding.Role = role;
+                Save();
+            }
         }
     }
 
@@ -69,21 +118,23 @@ internal sealed class ReconnectRegistry
         }
     }
 
-    private static string Format(ExportBinding b) => string.Create(
-        CultureInfo.InvariantCulture,
-        $"{BootId} {b.Process.Id} {b.Process.StartTime.Ticks} {b.Pool} {b.Id} {b.Snapshot} {b.Version} {Uri.EscapeDataString(b.Name)}\n");
+    private static string Format(ExportBinding b) => string.Join(
+        ' ', BootId, b.Process.Id, b.Process.StartTime.Ticks, b.Socket, b.Pool, b.Id, b.Snapshot, b.Version, b.Role,
+        Uri.EscapeDataString(b.Name)) + '\n';
 
     /// <returns>Null if the line is from before a reboot, or is invalid.</returns>
     private static ExportBinding? Parse(string line) =>
-        line.Split(' ') is [var boot, var processId, var start, var poolId, var id, var snapshotId, var opened, var name] && boot == BootId
-        && int.TryParse(processId, out int process) && long.TryParse(start, out long ticks) && long.TryParse(poolId, out long pool)
-        && long.TryParse(snapshotId, out long snapshot) && ulong.TryParse(opened, out ulong version)
-            ? new ExportBinding(new(process, new TimeSpan(ticks)), Uri.UnescapeDataString(name), pool, id, snapshot, version)
+        line.Split(' ') is [var boot, _, _, _, _, var id, _, _, _, var name] fields && boot == BootId
+        && int.TryParse(fields[1], out int process) && long.TryParse(fields[2], out long ticks) && uint.TryParse(fields[3], out uint socket)
+        && long.TryParse(fields[4], out long pool) && long.TryParse(fields[6], out long snapshot)
+        && ulong.TryParse(fields[7], out ulong version) && Enum.TryParse(fields[8], out ClientRole role)
+            ? new(new(process, new(ticks)), Uri.UnescapeDataString(name), pool, id, snapshot, version) { Socket = socket, Role = role }
             : null;
 
     private void Save()
     {
-        _interrupted.RemoveAll(static b => ClientProcess.Identify(b.Process.Id) != b.Process);
+        Interlocked.Exchange(ref _changed, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+        _interrupted.RemoveAll(static b => !b.Process.IsRunning);
         try
         {
             string temporaryPath = _path + ".new";

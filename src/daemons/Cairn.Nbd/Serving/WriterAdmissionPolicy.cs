@@ -14,6 +14,8 @@ namespace Cairn.Nbd.Serving;
 /// </param>
 internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegistry writers)
 {
+    public const string DisplacedReason = "another client has written to the volume since this client opened it; restart this client";
+
     private readonly Lock _lock = new();
     private readonly HashSet<VolumeClient> _clients = [];
     private readonly HashSet<VolumeClient> _admitted = [];
@@ -26,9 +28,10 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
 
     /// <summary>Registers a client of a volume. Pass the result to <see cref="Unregister"/> when it is done.</summary>
     /// <param name="findStartTime">Returns the start time of the client's process, or null if it is unknown.</param>
-    public VolumeClient Register(Volume volume, Func<TimeSpan?> findStartTime)
+    /// <param name="peer">The entity and the address of a remote client.</param>
+    public VolumeClient Register(Volume volume, Func<TimeSpan?> findStartTime, string peer = "")
     {
-        VolumeClient client = new(volume, findStartTime);
+        VolumeClient client = new(volume, findStartTime, peer);
         lock (_lock)
         {
             _clients.Add(client);
@@ -52,10 +55,10 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         {
             // To the monitors, all clients of this server are one writer.
             if (client.Volume is { Info.HasStrictLock: true, IsShared: false }
-                && _admitted.Any(other => other.Volume == client.Volume && other.StartTime != client.StartTime))
+                && _admitted.Any(other => other.Volume == client.Volume && other.Identity != client.Identity))
             {
                 throw new VolumeLockException(
-                    $"volume {client.Volume.Info} has a strict lock, which is held by another process on this host",
+                    $"volume {client.Volume.Info} has a strict lock, which is held by another client of this server",
                     code: ErrorCode.VolumeInUse);
             }
 
@@ -93,7 +96,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         TimeSpan[] stale = FindStaleProcesses(client.VolumeId);
         if (stale.Length > 0 && client.StartTime is { } start && stale.Contains(start))
         {
-            return "another client has written to the volume since this client opened it; restart this client";
+            return DisplacedReason;
         }
 
         // A client that is older than this server may have had the volume open through the previous server.

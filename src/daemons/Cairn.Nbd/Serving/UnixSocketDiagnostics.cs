@@ -1,0 +1,50 @@
+using System.Globalization;
+using System.Runtime.InteropServices;
+using Cairn.Linux;
+using Microsoft.Win32.SafeHandles;
+
+namespace Cairn.Nbd.Serving;
+
+/// <summary>Queries the kernel about the Unix sockets of this network namespace, which are identified by their inode numbers.</summary>
+/// <remarks>Source: <c>sock_diag(7)</c>. The structures are written as 32-bit words, for little-endian hosts.</remarks>
+internal static class UnixSocketDiagnostics
+{
+    private const int Netlink = 16;
+    private const int RawCloseOnExec = 3 | 0x80000;
+    private const int SockDiag = 4;
+    private const int DontWait = 0x40; // The kernel replies before send returns.
+    private const uint ByFamily = 20;
+    private const uint RequestFlag = 1 << 16;
+    private const uint Unix = 1;
+    private const uint ShowPeer = 4;
+    private const uint PeerAttribute = 8 | (2 << 16); // Its length and type.
+
+    /// <returns>The inode number of the socket at the other end of a connection, or 0 if it cannot be determined.</returns>
+    public static uint FindPeer(SafeHandle socket) =>
+        new FileInfo($"/proc/self/fd/{socket.DangerousGetHandle()}").LinkTarget?.Split('[', ']') is ["socket:", var text, _]
+        && uint.TryParse(text, CultureInfo.InvariantCulture, out uint inode)
+            ? Query(inode) ?? 0
+            : 0;
+
+    /// <summary>Whether any process still has this socket open, even if its peer has been closed.</summary>
+    public static bool IsOpen(uint inode) => Query(inode) is not null;
+
+    /// <returns>The peer's inode number, 0 if there is no peer, or null if the socket was not found.</returns>
+    private static unsafe uint? Query(uint inode)
+    {
+        using SafeFileHandle kernel = new(Libc.socket(Netlink, RawCloseOnExec, SockDiag), ownsHandle: true);
+        const uint Any = uint.MaxValue;
+        const int RequestBytes = 40;
+        const int ReplyWords = 32;
+        uint* request = stackalloc uint[] { RequestBytes, ByFamily | RequestFlag, 0, 0, Unix, Any, inode, ShowPeer, Any, Any };
+        uint* reply = stackalloc uint[ReplyWords];
+        nint received = !kernel.IsInvalid && Libc.send(kernel, (byte*)request, RequestBytes, 0) == RequestBytes
+            ? Libc.recv(kernel, (byte*)reply, ReplyWords * sizeof(uint), DontWait)
+            : -1;
+
+        // The header and unix_diag_msg take four words each. The first attribute follows.
+        return received < 8 * sizeof(uint) || (ushort)reply[1] != ByFamily ? null
+            : received >= 10 * sizeof(uint) && reply[8] == PeerAttribute ? reply[9]
+            : 0;
+    }
+}
