@@ -136,6 +136,17 @@ public sealed class VolumePoolTests
 
     /// <summary>Monitors that are rebuilt trust it.</summary>
     [Fact]
+    public void In_a_pool_without_volumes_the_name_of_the_directory_is_available_only_for_ordinary_objects() => Simulate(async world =>
+    {
+        const string Profile = "profile volumes pool=data";
+        await world.RunAsync(new() { AuthAdd = new() { Entity = "client.host1", Caps = new() { Mon = Profile, Osd = Profile } } });
+        VolumePool host = (await world.AddHostAsync("host1", "client.host1")).Pool;
+        await FailsAsync(ErrorCode.PermissionDenied, host.Context.SetOmapAsync("volumes", [new("key", new byte[1])]), "monitors");
+        await FailsAsync(ErrorCode.PermissionDenied, world.Pool.Context.SetOmapAsync("volumes", [new("volume/1", new byte[1])]));
+        await world.Pool.Context.SetOmapAsync("volumes", [new("key", new byte[1])]);
+    });
+
+    [Fact]
     public void No_client_can_write_the_volume_directory_once_the_pool_has_a_volume() => Simulate(async world =>
     {
         await world.Pool.CreateAsync("v", Block);

@@ -39,7 +39,7 @@ public static class ClientAuthorizer
         }
 
         if (VolumeDirectory.IsDirectory(written.Namespace, written.Name) && !client.Entity.StartsWith("mon.", StringComparison.Ordinal)
-            && map.Pools.GetValueOrDefault(op.Pg.Pool)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true)
+            && IsDirectoryReserved(map, client, op))
         {
             return CreateRejection(
                 op, OpStatus.PermissionDenied, "only the monitors can write the volume directory; upgrade this client to manage volumes");
@@ -49,6 +49,16 @@ public static class ClientAuthorizer
             ? CreateRejection(op, OpStatus.Fenced, fence)
             : null;
     }
+
+    /// <summary>
+    /// In a pool that has never had a volume, an application may use the name for an ordinary object. A host that is limited to volumes may
+    /// not, and a client of an older release must not create a volume that the monitors would never load.
+    /// </summary>
+    private static bool IsDirectoryReserved(OsdMap map, ClientPermissions client, OsdOp op) =>
+        map.Pools.GetValueOrDefault(op.Pg.Pool) is { } pool && (pool.Flags.HasFlag(PoolFlags.VolumeCatalog) || (map.VolumeFences is not null
+            && (!client.GetCaps(map).Allows(Access.Write, pool.Name, "", VolumeDirectory.ObjectName + "~")
+                || op.Steps.OfType<OmapSetOp>().SelectMany(static s => s.Values)
+                    .Any(static v => v.Key.StartsWith(VolumeDirectory.GetRecordKey(""), StringComparison.Ordinal)))));
 
     /// <summary>Rejects a read of a volume that has changed since the client checked its handle. Snapshots never change.</summary>
     private static OsdOpReply? CheckRead(OsdMap map, ClientPermissions client, OsdOp op)
