@@ -47,6 +47,7 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
     [Theory]
     [InlineData("held")]
     [InlineData("left")]
+    [InlineData("returned")] // A new client of the restarted server has written since.
     public async Task A_reconnecting_virtual_machine_does_not_regain_a_volume_that_was_taken_over(string volume)
     {
         string uri = await volumes.CreateAsync(volume, "4M");
@@ -58,13 +59,18 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         string otherUri = $"nbd+unix:///vms/{volume}?socket={other.Socket}";
         using Process newOwner = VolumeCluster.Start("nbdsh", "-u", otherUri, "-c", HoldScript);
         Assert.Equal("written", await newOwner.StandardOutput.ReadLineAsync());
-        if (volume == "left")
+        if (volume != "held")
         {
             newOwner.StandardInput.Close();
             await newOwner.WaitForExitAsync();
         }
 
         await volumes.StartServerAsync();
+        if (volume == "returned")
+        {
+            await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 3 4k 4k");
+        }
+
         await VolumeCluster.TryRunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 1 0 4k");
         await VolumeCluster.RunAsync("nbdsh", "-u", otherUri, "-c", "assert h.pread(4096, 0) == b'n' * 4096");
         newOwner.StandardInput.Close();
@@ -73,6 +79,23 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         // Once the lock is free, a restarted virtual machine may write here.
         await volumes.WaitUntilReleasedAsync(volume);
         await VolumeCluster.RunAsync("nbdsh", "-u", uri, "-c", "h.pwrite(b'o' * 4096, 0)");
+    }
+
+    [Fact]
+    public async Task A_restart_of_the_server_does_not_return_a_broken_lock_to_its_former_owner()
+    {
+        string uri = await volumes.CreateAsync("broken", "4M");
+        await using VirtualDisk disk = await VirtualDisk.StartAsync(volumes, "broken");
+        await VolumeCluster.RunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 1 0 4k");
+        await volumes.KillServerAsync();
+        await volumes.Cluster.CairnAsync("volume", "break-lock", "vms/broken");
+        await volumes.StartServerAsync();
+        await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "write -P 2 0 4k");
+        await volumes.KillServerAsync();
+        await volumes.StartServerAsync();
+
+        Assert.NotEqual(0, (await VolumeCluster.TryRunAsync("qemu-io", "-f", "raw", disk.Uri, "-c", "write -P 1 0 4k")).ExitCode);
+        await VolumeCluster.RunAsync("qemu-io", "-f", "raw", uri, "-c", "read -P 2 0 4k");
     }
 
     [Fact]

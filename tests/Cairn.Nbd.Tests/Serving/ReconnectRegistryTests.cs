@@ -63,6 +63,7 @@ public sealed class ReconnectRegistryTests : IDisposable
             StartServer().Add(binding = _binding with { Socket = UnixSocketDiagnostics.FindPeer(accepted.SafeHandle) });
         }
 
+        StartServer().Add(_binding); // Another connection of the same process.
         Assert.True(StartServer().IsInUse(binding));
         client.Dispose();
 

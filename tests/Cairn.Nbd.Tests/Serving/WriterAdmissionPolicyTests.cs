@@ -36,6 +36,18 @@ public sealed class WriterAdmissionPolicyTests
         Assert.Equal(mayWrite, world.Pool.GetLockOwners(volume.Info).Any(o => o.ClientId == world.Client.Id));
     }
 
+    /// <summary>It migrated here after the takeover, and the server was restarted before its first write.</summary>
+    [Fact]
+    public async Task A_client_that_has_never_written_may_acquire_the_lock_although_it_is_older_than_the_server()
+    {
+        await using VolumeTestContext world = new();
+        await using Volume volume = await world.CreateAsync(1 << 20);
+        await world.TakeOverAsync("here");
+        await world.TakeOverAsync("there");
+        WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
+        await policy.AdmitAsync(policy.Register(volume, static () => Old), hasNeverWritten: true).WaitAsync(Limit);
+    }
+
     /// <param name="isStillConnected">Whether its old connection is still open when it reconnects.</param>
     [Theory]
     [InlineData(false)]
@@ -116,17 +128,19 @@ public sealed class WriterAdmissionPolicyTests
             ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeLockException>(() => policy.AdmitAsync(second).WaitAsync(Limit)));
     }
 
-    [Fact]
-    public async Task A_strict_lock_refuses_a_second_remote_client_of_the_same_server()
+    [Theory]
+    [InlineData("client.a 10.0.0.1", "client.b 10.0.0.2", false)]
+    [InlineData("pid 10", "pid 11", true)] // They started in the same clock tick.
+    public async Task A_strict_lock_tells_the_clients_of_one_server_apart(string first, string second, bool isLocal)
     {
         await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
         await world.Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = true }).WaitAsync(Limit);
         WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
-        Task AdmitAsync(string peer) => policy.AdmitAsync(policy.Register(volume, static () => null, peer)).WaitAsync(Limit);
-        await AdmitAsync("client.a 10.0.0.1");
-        await AdmitAsync("client.a 10.0.0.1"); // Its second connection.
-        ErrorAssert.Is(ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeLockException>(() => AdmitAsync("client.b 10.0.0.2")));
+        Task AdmitAsync(string peer) => policy.AdmitAsync(policy.Register(volume, () => isLocal ? New : null, peer)).WaitAsync(Limit);
+        await AdmitAsync(first);
+        await AdmitAsync(first); // Its second connection.
+        ErrorAssert.Is(ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeLockException>(() => AdmitAsync(second)));
     }
 
     [Theory]

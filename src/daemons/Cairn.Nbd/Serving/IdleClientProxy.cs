@@ -5,13 +5,17 @@ namespace Cairn.Nbd.Serving;
 
 /// <summary>
 /// Keeps a volume open on behalf of a client of the previous server. An idle virtual machine does not notice a restart of the server until
-/// its next request. Until then, its volume must still count as open, and a strict lock must still exclude other writers.
+/// its next request. Until then, its volume must still count as open, and it must still own the lock.
 /// </summary>
 internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry registry, ExportBinding binding, TimeProvider time)
 {
-    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>How long a client that has noticed the loss of its connection may take to return. QEMU backs off for up to 16 s.</summary>
+    private static readonly TimeSpan ReconnectTimeout = TimeSpan.FromSeconds(18);
 
     private readonly TaskCompletionSource _ready = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private long _lastUsedAt = time.GetTimestamp();
 
     /// <summary>Completes when the first attempt to open the volume and acquire its lock has ended.</summary>
     public Task Ready => _ready.Task;
@@ -19,7 +23,7 @@ internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry r
     /// <summary>Returns when the client has closed the volume, or cannot use it any more.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
-        while (registry.IsInUse(binding) && !stopping.IsCancellationRequested)
+        while (IsNeeded() && !stopping.IsCancellationRequested)
         {
             try
             {
@@ -41,25 +45,42 @@ internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry r
         _ready.TrySetResult();
     }
 
+    private bool IsNeeded()
+    {
+        if (registry.IsInUse(binding))
+        {
+            _lastUsedAt = time.GetTimestamp();
+            return true;
+        }
+
+        return time.GetElapsedTime(_lastUsedAt) < ReconnectTimeout && binding.Process.IsRunning
+            && registry.FindInterrupted(binding.Process, binding.Name) is not null;
+    }
+
     private async Task HoldAsync(CancellationToken stopping)
     {
         Export export = await exports.OpenAsync(binding.Name, null, static () => false, binding, stopping).ConfigureAwait(false);
-        VolumeClient client = exports.WriterAdmissionPolicy.Register(export.Volume, () => binding.Process.StartTime);
-        if (binding.Role == ClientRole.Writer && export.Volume is { Info.HasStrictLock: true, IsShared: false, IsReadOnly: false })
+        VolumeClient client = exports.WriterAdmissionPolicy.Register(
+            export.Volume, () => binding.Process.StartTime, PeerName.OfProcess(binding.Process.Id));
+        if (binding.Role == ClientRole.Writer && export.Volume is { IsShared: false, IsReadOnly: false })
         {
-            await exports.WriterAdmissionPolicy.AdmitAsync(client).WaitAsync(stopping)
+            await exports.WriterAdmissionPolicy.AdmitAsync(client, isResuming: true).WaitAsync(stopping)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
+        using CancellationTokenRegistration watch =
+            export.Volume.ExclusiveLock.LostToken.Register(() => registry.AdvanceRole(binding, ClientRole.Displaced));
         _ready.TrySetResult();
-        for (Task changed = registry.Changed; registry.IsInUse(binding) && !export.Volume.Lost.IsCompleted; changed = registry.Changed)
+        for (Task changed = registry.Changed; IsNeeded() && !export.Volume.Lost.IsCompleted; changed = registry.Changed)
         {
             await changed.WaitAsync(PollInterval, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             stopping.ThrowIfCancellationRequested(); // The handle remains registered until the next server replaces it.
         }
 
-        exports.WriterAdmissionPolicy.Unregister(client, disconnectedCleanly: !client.IsDisplaced);
+        exports.WriterAdmissionPolicy.Unregister(client, disconnectedCleanly: true);
+
+        // If the lock is released while the client may still return, the monitors have to record whether another writer intervenes.
         bool mayReconnect = registry.FindInterrupted(binding.Process, binding.Name) is not null && binding.Process.IsRunning;
-        await exports.CloseAsync(export, mayReconnect).ConfigureAwait(false);
+        await exports.CloseAsync(export, mayReconnect && export.Volume.ExclusiveLock.AcquiredEpoch > 0).ConfigureAwait(false);
     }
 }

@@ -26,7 +26,6 @@ internal sealed class NbdConnection(
 {
     private readonly string _client = socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
     private readonly bool _isLocal = socket.RemoteEndPoint is not IPEndPoint { Address: var address } || IPAddress.IsLoopback(address);
-    private readonly IPAddress? _address = (socket.RemoteEndPoint as IPEndPoint)?.Address;
     private IByteChannel _channel = identity is null ? new LoopChannel(socket, loop) : new SocketChannel(socket);
     private ClientPermissions? _caller;
     private Export? _export;
@@ -83,8 +82,10 @@ internal sealed class NbdConnection(
         (_channel as LoopChannel)?.MarkEstablished();
         RequestBudget.Share share = budget.CreateShare(_usage);
         ReplySender sender = new(_channel, identity is null ? loop : null, share.Release);
-        VolumeClient client = exportManager.WriterAdmissionPolicy.Register(
-            export.Volume, () => ClientProcess.FindStartTime(socket), $"{_caller?.Entity} {_address}");
+        string peer = socket.RemoteEndPoint is IPEndPoint remote
+            ? $"{_caller?.Entity} {remote.Address}"
+            : PeerName.OfProcess(ClientProcess.GetCredentials(socket).Process);
+        VolumeClient client = exportManager.WriterAdmissionPolicy.Register(export.Volume, () => ClientProcess.FindStartTime(socket), peer);
         using CancellationTokenRegistration watch = export.Volume.ExclusiveLock.LostToken.Register(() => AdvanceRole(ClientRole.Displaced));
         TransmissionLoop transmission = new(
             input,
@@ -118,7 +119,7 @@ internal sealed class NbdConnection(
             throw new VolumeLockException(WriterAdmissionPolicy.DisplacedReason);
         }
 
-        await exportManager.WriterAdmissionPolicy.AdmitAsync(client).ConfigureAwait(false);
+        await exportManager.WriterAdmissionPolicy.AdmitAsync(client, _binding?.Role == ClientRole.Reader).ConfigureAwait(false);
         AdvanceRole(ClientRole.Writer);
     }
 
@@ -165,7 +166,8 @@ internal sealed class NbdConnection(
                 if (FindProcess() is { } process)
                 {
                     uint peer = UnixSocketDiagnostics.FindPeer(socket.SafeHandle);
-                    reconnects!.Add(_binding = _export!.Bind(process, _exportName) with { Socket = peer });
+                    ClientRole role = process.StartTime > ClientProcess.OwnStartTime ? ClientRole.Reader : ClientRole.Unknown;
+                    reconnects!.Add(_binding = _export!.Bind(process, _exportName) with { Socket = peer, Role = role });
                 }
             }
 

@@ -14,6 +14,9 @@ internal static class PeerName
     public static string Of(Socket connection) =>
         connection.RemoteEndPoint is IPEndPoint remote ? Of(remote.Address) : $"uid {ClientProcess.GetCredentials(connection).User}";
 
+    /// <summary>A process in another PID namespace has the ID 0. It cannot be recognized, so each call returns a new name.</summary>
+    public static string OfProcess(int id) => id > 0 ? $"pid {id}" : $"{Guid.NewGuid()}";
+
     public static string Of(IPAddress address) =>
         address.IsIPv4MappedToIPv6 ? $"{address.MapToIPv4()}"
         : address.AddressFamily == AddressFamily.InterNetwork ? $"{address}"

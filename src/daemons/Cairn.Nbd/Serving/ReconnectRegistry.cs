@@ -8,7 +8,11 @@ namespace Cairn.Nbd.Serving;
 /// <summary>A client's role only ever advances in this order.</summary>
 internal enum ClientRole
 {
+    /// <summary>It has never written.</summary>
     Reader,
+
+    /// <summary>It may have written through a server that kept no record of it.</summary>
+    Unknown,
     Writer,
 
     /// <summary>The lock was lost while it had the volume open, so its cached data may be stale.</summary>
@@ -88,8 +92,10 @@ internal sealed class ReconnectRegistry
     {
         lock (_lock)
         {
-            binding.Role = _interrupted.Where(binding.IsSameClient).Select(static b => b.Role).DefaultIfEmpty().Max();
-            _interrupted.RemoveAll(binding.IsSameClient);
+            binding.Role = _interrupted.Where(binding.IsSameClient).Select(static b => b.Role).DefaultIfEmpty(binding.Role).Max();
+
+            // The process may have other connections under this name, whose loss it has not noticed yet.
+            _interrupted.RemoveAll(b => b.IsSameClient(binding) && !UnixSocketDiagnostics.IsOpen(b.Socket));
             _connected.Add(binding);
             Save();
         }
@@ -103,6 +109,21 @@ internal sealed class ReconnectRegistry
             {
                 binding.Role = role;
                 Save();
+            }
+        }
+    }
+
+    /// <summary>Marks the previous server's writers of a volume as displaced, whether or not they have reconnected.</summary>
+    public void DisplaceInherited((long Pool, string Id) volume)
+    {
+        lock (_lock)
+        {
+            foreach (ExportBinding binding in _interrupted.Concat(_connected).ToArray())
+            {
+                if ((binding.Pool, binding.Id) == volume && binding.Role > ClientRole.Reader && Inherited.Any(binding.IsSameClient))
+                {
+                    AdvanceRole(binding, ClientRole.Displaced);
+                }
             }
         }
     }

@@ -27,7 +27,7 @@ internal static class UnixSocketDiagnostics
             : 0;
 
     /// <summary>Whether any process still has this socket open, even if its peer has been closed.</summary>
-    public static bool IsOpen(uint inode) => Query(inode) is not null;
+    public static bool IsOpen(uint inode) => inode != 0 && Query(inode) is not null;
 
     /// <returns>The peer's inode number, 0 if there is no peer, or null if the socket was not found.</returns>
     private static unsafe uint? Query(uint inode)

@@ -4,7 +4,7 @@ namespace Cairn.Nbd.Serving;
 
 /// <summary>A client that uses a volume through one connection.</summary>
 /// <param name="findStartTime">See <see cref="StartTime"/>. It is expensive, so it is called at most once, and only if needed.</param>
-/// <param name="peer">The entity and the address of a remote client.</param>
+/// <param name="peer">The process of a local client, or the entity and the address of a TCP client.</param>
 internal sealed class VolumeClient(Volume volume, Func<TimeSpan?> findStartTime, string peer = "")
 {
     private readonly Lazy<TimeSpan?> _startTime = new(findStartTime);
@@ -21,5 +21,5 @@ internal sealed class VolumeClient(Volume volume, Func<TimeSpan?> findStartTime,
     public TimeSpan? StartTime => _startTime.Value;
 
     /// <summary>The same for all connections of a client. Remote clients that share an address and a certificate count as one.</summary>
-    public string Identity => StartTime is { } start ? $"{start}" : peer;
+    public string Identity => $"{StartTime} {peer}";
 }

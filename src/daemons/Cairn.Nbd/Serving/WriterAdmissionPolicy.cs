@@ -26,9 +26,15 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     /// </summary>
     private readonly HashSet<((long, string) Volume, TimeSpan Start)> _stale = [];
 
+    /// <summary>
+    /// Raised with the volume's ID before a new client acquires a lock that an earlier server lost. That erases the monitors' record of the
+    /// takeover, although the clients of that server must still not write.
+    /// </summary>
+    public event Action<(long Pool, string Id)>? ForgettingTakeover;
+
     /// <summary>Registers a client of a volume. Pass the result to <see cref="Unregister"/> when it is done.</summary>
     /// <param name="findStartTime">Returns the start time of the client's process, or null if it is unknown.</param>
-    /// <param name="peer">The entity and the address of a remote client.</param>
+    /// <param name="peer">The process of a local client, or the entity and the address of a TCP client.</param>
     public VolumeClient Register(Volume volume, Func<TimeSpan?> findStartTime, string peer = "")
     {
         VolumeClient client = new(volume, findStartTime, peer);
@@ -41,8 +47,10 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     }
 
     /// <summary>Acquires the lock for a client. Await this before the client's first write.</summary>
+    /// <param name="hasNeverWritten">Whether the client is known not to have written through an earlier server.</param>
+    /// <param name="isResuming">Whether the lock is only reclaimed from an earlier server at this endpoint, and not taken over.</param>
     /// <exception cref="VolumeLockException">The client is not allowed to write.</exception>
-    public async Task AdmitAsync(VolumeClient client)
+    public async Task AdmitAsync(VolumeClient client, bool hasNeverWritten = false, bool isResuming = false)
     {
         if (!writers.TryAddClient(client))
         {
@@ -50,7 +58,9 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
                 $"volume {client.Volume.Info} is attached to this host; run 'cairn volume detach' first", code: ErrorCode.VolumeAttached);
         }
 
-        await client.Volume.AcquireLockAsync(state => GetRefusalReason(client, state)).ConfigureAwait(false);
+        await client.Volume.AcquireLockAsync(state => isResuming && state.Owners.Any(o => o.Endpoint != endpointId)
+            ? DisplacedReason
+            : GetRefusalReason(client, hasNeverWritten, state)).ConfigureAwait(false);
         lock (_lock)
         {
             // To the monitors, all clients of this server are one writer.
@@ -91,7 +101,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         }
     }
 
-    private string? GetRefusalReason(VolumeClient client, NamespaceLock state)
+    private string? GetRefusalReason(VolumeClient client, bool hasNeverWritten, NamespaceLock state)
     {
         TimeSpan[] stale = FindStaleProcesses(client.VolumeId);
         if (stale.Length > 0 && client.StartTime is { } start && stale.Contains(start))
@@ -99,11 +109,20 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
             return DisplacedReason;
         }
 
+        if (!state.TakenOverEndpoints.Contains(endpointId))
+        {
+            return null;
+        }
+
+        if (hasNeverWritten || client.StartTime > ClientProcess.OwnStartTime)
+        {
+            ForgettingTakeover?.Invoke(client.VolumeId);
+            return null;
+        }
+
         // A client that is older than this server may have had the volume open through the previous server.
-        return state.TakenOverEndpoints.Contains(endpointId) && !(client.StartTime > ClientProcess.OwnStartTime)
-            ? "another client has written to the volume, so this client's cached data may be stale; restart this client, "
-                + "and if the error persists, run 'cairn volume break-lock'"
-            : null;
+        return "another client has written to the volume, so this client's cached data may be stale; restart this client, "
+            + "and if the error persists, run 'cairn volume break-lock'";
     }
 
     /// <summary>
