@@ -158,13 +158,18 @@ internal sealed class VolumeAdministrator(VolumeWorld world, SeededRandom random
 
     private async Task FlattenAsync()
     {
-        VolumeHistory clone = target.Parent is not null ? target
-            : world.Model.Volumes.FindLast(static v => v is { Parent: not null, IsRemoved: false }) ?? target;
+        VolumeHistory? FindClone() => world.Model.Volumes.FindLast(static v => v is { Parent: not null, IsRemoved: false });
+        await (FindClone() is null ? CloneAsync() : Task.CompletedTask);
+        VolumeHistory clone = target.Parent is not null ? target : FindClone() ?? target;
         await (await world.OpenPoolAsync(process, clone.Pool)).Clones.FlattenAsync(clone.Name);
         if (clone.Parent is { } parent && random.NextBool(0.7))
         {
             await (await world.OpenPoolAsync(process, parent.Volume.Pool)).Snapshots.RemoveAsync(
                 VolumeReference.FromId(parent.Volume.Id), [parent.Id.ToString(CultureInfo.InvariantCulture)], _force);
+            VolumePool pool = await world.OpenPoolAsync(process, clone.Pool);
+            CheckedVolume orphan = new(world.Cluster, world.Model, process, await pool.OpenAsync(clone.Name, readOnly: true));
+            await orphan.ReadAsync(0, orphan.Size);
+            await orphan.CloseAsync();
         }
     }
 
