@@ -4,7 +4,11 @@ namespace Cairn.Client;
 /// <param name="Epoch">The epoch of that map.</param>
 /// <param name="Owners">The writers. There is more than one only if they share the lock.</param>
 /// <param name="TakenOverEndpoints">The endpoints of the servers whose lock has since been taken by another writer.</param>
-public sealed record NamespaceLock(long Epoch, IReadOnlyList<NamespaceLockOwner> Owners, IReadOnlyList<string> TakenOverEndpoints);
+public sealed record NamespaceLock(long Epoch, IReadOnlyList<NamespaceLockOwner> Owners, IReadOnlyList<string> TakenOverEndpoints)
+{
+    /// <summary>The endpoints of the servers that released the lock while they had clients, if nobody has written since.</summary>
+    public IReadOnlyList<string> ResumableEndpoints { get; init; } = [];
+}
 
 /// <summary>A process that may write to a namespace.</summary>
 /// <param name="Entity">Its entity name, such as "client.host1".</param>

@@ -37,7 +37,10 @@ public sealed partial class PoolContext
                     w.Entity, w.Incarnation, w.Host, DateTimeOffset.FromUnixTimeMilliseconds(w.SinceUnixMs), w.Since.Value, w.Endpoint,
                     w.IsShared)),
             ],
-            [.. (state?.PreviousServers ?? []).Where(static s => s.IsTakenOver).Select(static s => s.Name)]);
+            [.. (state?.PreviousServers ?? []).Where(static s => s.IsTakenOver).Select(static s => s.Name)])
+        {
+            ResumableEndpoints = [.. (state?.PreviousServers ?? []).Where(static s => !s.IsTakenOver).Select(static s => s.Name)],
+        };
     }
 
     /// <summary>Applies a compound operation atomically, like <see cref="OperateAsync"/>, but discards its results.</summary>

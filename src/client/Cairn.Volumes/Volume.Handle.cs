@@ -81,8 +81,7 @@ public sealed partial class Volume
         new(pool.Catalog, pool.Context, record, snapshot, [], new RetryPolicy(pool.Catalog.Time), VolumeMode.WithoutParent);
 
     /// <summary>Gives access to one of this volume's snapshots, for as long as this volume is open. The result needs no disposal.</summary>
-    internal Volume AtSnapshot(long snapshot) =>
-        new(_catalog, _pool, _record, (ulong)snapshot, _ancestors, new RetryPolicy(_catalog.Time, _retryPolicy));
+    internal Volume AtSnapshot(long id) => new(_catalog, _pool, _record, (ulong)id, _ancestors, new(_catalog.Time, _retryPolicy));
 
     /// <summary>Checks the handle with the monitors now, and applies any change, such as a new size.</summary>
     /// <exception cref="VolumeException">The handle is invalid, or the monitors cannot be reached.</exception>

@@ -73,5 +73,5 @@ public sealed class ReconnectRegistryTests : IDisposable
 
     private ExportBinding? Find(ReconnectRegistry server) => server.FindInterrupted(_binding.Process, _binding.Name);
 
-    private ReconnectRegistry StartServer() => new(Path.Combine(_directory.FullName, "socket"), NullLogger.Instance);
+    private ReconnectRegistry StartServer() => new(Path.Combine(_directory.FullName, "socket"), "here", NullLogger.Instance);
 }

@@ -45,7 +45,26 @@ public sealed class WriterAdmissionPolicyTests
         await world.TakeOverAsync("here");
         await world.TakeOverAsync("there");
         WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
-        await policy.AdmitAsync(policy.Register(volume, static () => Old), hasNeverWritten: true).WaitAsync(Limit);
+        await policy.AdmitAsync(policy.Register(volume, static () => Old), ClientRole.Reader).WaitAsync(Limit);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    [InlineData(2)] // The second break erases the record of the first.
+    public async Task A_known_writer_resumes_only_if_its_lock_is_intact(int breaks)
+    {
+        await using VolumeTestContext world = new();
+        await using Volume volume = await world.CreateAsync(1 << 20);
+        await world.TakeOverAsync("here");
+        for (int i = 0; i < breaks; i++)
+        {
+            await world.Pool.BreakLockAsync("v").WaitAsync(Limit);
+        }
+
+        WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
+        Task admission = policy.AdmitAsync(policy.Register(volume, static () => Old), ClientRole.Writer).WaitAsync(Limit);
+        Assert.Equal(breaks > 0, await Record.ExceptionAsync(() => admission) is VolumeLockException);
     }
 
     /// <param name="isStillConnected">Whether its old connection is still open when it reconnects.</param>
@@ -131,7 +150,7 @@ public sealed class WriterAdmissionPolicyTests
     [Theory]
     [InlineData("client.a 10.0.0.1", "client.b 10.0.0.2", false)]
     [InlineData("pid 10", "pid 11", true)] // They started in the same clock tick.
-    public async Task A_strict_lock_tells_the_clients_of_one_server_apart(string first, string second, bool isLocal)
+    public async Task A_strict_lock_distinguishes_the_clients_of_one_server(string first, string second, bool isLocal)
     {
         await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);

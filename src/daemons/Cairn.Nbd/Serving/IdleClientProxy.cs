@@ -64,8 +64,12 @@ internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry r
             export.Volume, () => binding.Process.StartTime, PeerName.OfProcess(binding.Process.Id));
         if (binding.Role == ClientRole.Writer && export.Volume is { IsShared: false, IsReadOnly: false })
         {
-            await exports.WriterAdmissionPolicy.AdmitAsync(client, isResuming: true).WaitAsync(stopping)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            Task admission = exports.WriterAdmissionPolicy.AdmitAsync(client, binding.Role).WaitAsync(stopping);
+            await admission.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (admission.Exception?.InnerException is VolumeLockException { Reason: ErrorCode.VolumeFenced })
+            {
+                registry.AdvanceRole(binding, ClientRole.Displaced);
+            }
         }
 
         using CancellationTokenRegistration watch =

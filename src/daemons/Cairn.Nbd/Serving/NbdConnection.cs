@@ -114,12 +114,7 @@ internal sealed class NbdConnection(
 
     private async Task AdmitAsync(VolumeClient client)
     {
-        if (_binding?.Role == ClientRole.Displaced && !client.Volume.Lost.IsCompleted)
-        {
-            throw new VolumeLockException(WriterAdmissionPolicy.DisplacedReason);
-        }
-
-        await exportManager.WriterAdmissionPolicy.AdmitAsync(client, _binding?.Role == ClientRole.Reader).ConfigureAwait(false);
+        await exportManager.WriterAdmissionPolicy.AdmitAsync(client, _binding?.Role ?? ClientRole.Unknown).ConfigureAwait(false);
         AdvanceRole(ClientRole.Writer);
     }
 

@@ -54,8 +54,9 @@ internal sealed class NbdServer(
     private async Task AcceptLoopAsync(Socket listening, CancellationToken stopping)
     {
         logger.Listening(listening.LocalEndPoint!.ToString()!);
-        ReconnectRegistry? reconnects =
-            listening.AddressFamily == AddressFamily.Unix ? new(listening.LocalEndPoint.ToString()!, logger) : null;
+        ReconnectRegistry? reconnects = listening.AddressFamily == AddressFamily.Unix
+            ? new(listening.LocalEndPoint.ToString()!, exportManager.WriterAdmissionPolicy.EndpointId, logger)
+            : null;
         exportManager.WriterAdmissionPolicy.ForgettingTakeover += volume => reconnects?.DisplaceInherited(volume);
         IdleClientProxy[] proxies =
             [.. (reconnects?.Inherited ?? []).Select(b => new IdleClientProxy(exportManager, reconnects!, b, identity.Time))];

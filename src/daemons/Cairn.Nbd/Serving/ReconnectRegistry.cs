@@ -44,6 +44,7 @@ internal sealed class ReconnectRegistry
 
     private readonly Lock _lock = new();
     private readonly string _path;
+    private readonly string _endpoint;
     private readonly ILogger _logger;
     private readonly List<ExportBinding> _connected = [];
     private readonly List<ExportBinding> _interrupted = [];
@@ -51,11 +52,12 @@ internal sealed class ReconnectRegistry
     private bool _isSaveFailing;
 
     /// <summary>Loads the connections of the previous server, all of which have been interrupted.</summary>
-    public ReconnectRegistry(string socketPath, ILogger logger)
+    /// <param name="endpointId">The endpoint under which the monitors know this server.</param>
+    public ReconnectRegistry(string socketPath, string endpointId, ILogger logger)
     {
         // The directory is the administrator's choice, and may be a symbolic link such as /var/run.
         _path = Path.Join(Path.GetDirectoryName(Path.GetFullPath(socketPath)), ".", Path.GetFileName(socketPath) + ".clients");
-        _logger = logger;
+        (_endpoint, _logger) = (Uri.EscapeDataString(endpointId), logger);
         using SafeFileHandle? file = UntrustedFile.TryOpenOwn(_path);
         using StreamReader? reader = file is null ? null : new StreamReader(new FileStream(file, FileAccess.Read));
         _interrupted.AddRange((reader?.ReadToEnd() ?? "").Split('\n').Select(Parse).OfType<ExportBinding>());
@@ -139,17 +141,21 @@ internal sealed class ReconnectRegistry
         }
     }
 
-    private static string Format(ExportBinding b) => string.Join(
+    private string Format(ExportBinding b) => string.Join(
         ' ', BootId, b.Process.Id, b.Process.StartTime.Ticks, b.Socket, b.Pool, b.Id, b.Snapshot, b.Version, b.Role,
-        Uri.EscapeDataString(b.Name)) + '\n';
+        Uri.EscapeDataString(b.Name), _endpoint) + '\n';
 
     /// <returns>Null if the line is from before a reboot, or is invalid.</returns>
-    private static ExportBinding? Parse(string line) =>
-        line.Split(' ') is [var boot, _, _, _, _, var id, _, _, _, var name] fields && boot == BootId
+    private ExportBinding? Parse(string line) =>
+        line.Split(' ') is [var boot, _, _, _, _, var id, _, _, _, var name, var endpoint] fields && boot == BootId
         && int.TryParse(fields[1], out int process) && long.TryParse(fields[2], out long ticks) && uint.TryParse(fields[3], out uint socket)
         && long.TryParse(fields[4], out long pool) && long.TryParse(fields[6], out long snapshot)
         && ulong.TryParse(fields[7], out ulong version) && Enum.TryParse(fields[8], out ClientRole role)
-            ? new(new(process, new(ticks)), Uri.UnescapeDataString(name), pool, id, snapshot, version) { Socket = socket, Role = role }
+            ? new(new(process, new(ticks)), Uri.UnescapeDataString(name), pool, id, snapshot, version)
+            {
+                // After a change of the host name, for example, the monitors cannot confirm that a writer's lock is intact.
+                Socket = socket, Role = role == ClientRole.Writer && endpoint != _endpoint ? ClientRole.Unknown : role,
+            }
             : null;
 
     private void Save()

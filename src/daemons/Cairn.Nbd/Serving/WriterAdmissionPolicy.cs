@@ -14,7 +14,8 @@ namespace Cairn.Nbd.Serving;
 /// </param>
 internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegistry writers)
 {
-    public const string DisplacedReason = "another client has written to the volume since this client opened it; restart this client";
+    private const string DisplacedReason =
+        "the lock on the volume was taken over or broken after this client opened it; restart this client";
 
     private readonly Lock _lock = new();
     private readonly HashSet<VolumeClient> _clients = [];
@@ -25,6 +26,8 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     /// is identified by the volume ID and its own start time.
     /// </summary>
     private readonly HashSet<((long, string) Volume, TimeSpan Start)> _stale = [];
+
+    public string EndpointId => endpointId;
 
     /// <summary>
     /// Raised with the volume's ID before a new client acquires a lock that an earlier server lost. That erases the monitors' record of the
@@ -47,10 +50,9 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     }
 
     /// <summary>Acquires the lock for a client. Await this before the client's first write.</summary>
-    /// <param name="hasNeverWritten">Whether the client is known not to have written through an earlier server.</param>
-    /// <param name="isResuming">Whether the lock is only reclaimed from an earlier server at this endpoint, and not taken over.</param>
+    /// <param name="role">What is known about the client's use of earlier servers.</param>
     /// <exception cref="VolumeLockException">The client is not allowed to write.</exception>
-    public async Task AdmitAsync(VolumeClient client, bool hasNeverWritten = false, bool isResuming = false)
+    public async Task AdmitAsync(VolumeClient client, ClientRole role = ClientRole.Unknown)
     {
         if (!writers.TryAddClient(client))
         {
@@ -58,9 +60,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
                 $"volume {client.Volume.Info} is attached to this host; run 'cairn volume detach' first", code: ErrorCode.VolumeAttached);
         }
 
-        await client.Volume.AcquireLockAsync(state => isResuming && state.Owners.Any(o => o.Endpoint != endpointId)
-            ? DisplacedReason
-            : GetRefusalReason(client, hasNeverWritten, state)).ConfigureAwait(false);
+        await client.Volume.AcquireLockAsync(state => GetRefusalReason(client, role, state)).ConfigureAwait(false);
         lock (_lock)
         {
             // To the monitors, all clients of this server are one writer.
@@ -101,10 +101,13 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         }
     }
 
-    private string? GetRefusalReason(VolumeClient client, bool hasNeverWritten, NamespaceLock state)
+    private string? GetRefusalReason(VolumeClient client, ClientRole role, NamespaceLock state)
     {
+        // The absence of a takeover is not enough for a known writer, because breaking a lock erases that record.
+        bool isLockIntact = state.Owners.Any(o => o.Endpoint == endpointId) || state.ResumableEndpoints.Contains(endpointId);
         TimeSpan[] stale = FindStaleProcesses(client.VolumeId);
-        if (stale.Length > 0 && client.StartTime is { } start && stale.Contains(start))
+        if (role == ClientRole.Displaced || (role == ClientRole.Writer && !client.Volume.IsShared && !isLockIntact)
+            || (stale.Length > 0 && client.StartTime is { } start && stale.Contains(start)))
         {
             return DisplacedReason;
         }
@@ -114,7 +117,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
             return null;
         }
 
-        if (hasNeverWritten || client.StartTime > ClientProcess.OwnStartTime)
+        if (role == ClientRole.Reader || client.StartTime > ClientProcess.OwnStartTime)
         {
             ForgettingTakeover?.Invoke(client.VolumeId);
             return null;
