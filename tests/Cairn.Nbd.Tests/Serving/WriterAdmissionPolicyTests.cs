@@ -139,6 +139,9 @@ public sealed class WriterAdmissionPolicyTests
         await using Volume volume = await world.CreateAsync(1 << 20);
         await world.Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = true }).WaitAsync(Limit);
         WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
+        VolumeClient exited = policy.Register(volume, static () => Old);
+        exited.Proxied = new ProcessIdentity(Environment.ProcessId, TimeSpan.Zero);
+        await policy.AdmitAsync(exited).WaitAsync(Limit);
         await policy.AdmitAsync(policy.Register(volume, static () => New)).WaitAsync(Limit);
         await policy.AdmitAsync(policy.Register(volume, static () => New)).WaitAsync(Limit); // Its second connection.
 

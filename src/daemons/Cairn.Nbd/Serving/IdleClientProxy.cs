@@ -62,6 +62,7 @@ internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry r
         Export export = await exports.OpenAsync(binding.Name, null, static () => false, binding, stopping).ConfigureAwait(false);
         VolumeClient client = exports.WriterAdmissionPolicy.Register(
             export.Volume, () => binding.Process.StartTime, PeerName.OfProcess(binding.Process.Id));
+        client.Proxied = binding.Process;
         if (binding.Role == ClientRole.Writer && export.Volume is { IsShared: false, IsReadOnly: false })
         {
             Task admission = exports.WriterAdmissionPolicy.AdmitAsync(client, binding.Role).WaitAsync(stopping);

@@ -20,6 +20,9 @@ internal sealed class VolumeClient(Volume volume, Func<TimeSpan?> findStartTime,
     /// <summary>The start time of the client's process, or null if it is unknown.</summary>
     public TimeSpan? StartTime => _startTime.Value;
 
+    /// <summary>The process that an <see cref="IdleClientProxy"/> stands for. The proxy notices its exit only after a delay.</summary>
+    public ProcessIdentity? Proxied { get; set; }
+
     /// <summary>The same for all connections of a client. Remote clients that share an address and a certificate count as one.</summary>
     public string Identity => $"{StartTime} {peer}";
 }

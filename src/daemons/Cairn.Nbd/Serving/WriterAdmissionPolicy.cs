@@ -65,7 +65,8 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         {
             // To the monitors, all clients of this server are one writer.
             if (client.Volume is { Info.HasStrictLock: true, IsShared: false }
-                && _admitted.Any(other => other.Volume == client.Volume && other.Identity != client.Identity))
+                && _admitted.Any(other => other.Volume == client.Volume && other.Identity != client.Identity
+                    && other.Proxied is not { IsRunning: false }))
             {
                 throw new VolumeLockException(
                     $"volume {client.Volume.Info} has a strict lock, which is held by another client of this server",
