@@ -82,6 +82,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
             await CopyUpAsync(number).NoContext();
         }
 
+        exclusiveLock.MarkObjectExists(number); // Other clients can read the write before it is acknowledged, so this one must too.
         await volume.ModifyObjectAsync(number, new ObjectOperation().Write(volume.GetOffsetInObject(offset), data)).NoContext();
         MarkCopiedUp(number); // Only after success: if the write had failed, the parent's data would still need a copy-up.
     }
@@ -126,6 +127,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         bool coversObject = from <= start && to >= start + volume.Info.ObjectSize;
         if (coversObject)
         {
+            exclusiveLock.MarkObjectExists(number);
             await volume.ModifyObjectAsync(number, new ObjectOperation().WriteFull(default), isHint).NoContext();
             MarkCopiedUp(number);
         }
