@@ -43,6 +43,28 @@ public sealed class ExportManagerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task An_absent_writer_can_still_resume_after_a_reader_has_closed_the_volume()
+    {
+        DirectoryInfo directory = Directory.CreateTempSubdirectory("cairn-");
+        try
+        {
+            ReconnectRegistry registry =
+                _exports.WriterAdmissionPolicy.OpenRegistry(Path.Combine(directory.FullName, "socket"), NullLogger.Instance);
+            (Export writer, Export reader) = (await OpenAsync("data/v"), await OpenAsync("data/v"));
+            ExportBinding binding = writer.Bind(ClientProcess.Identify(Environment.ProcessId)!.Value, "data/v");
+            registry.Add(binding with { Role = ClientRole.Writer });
+            await writer.Volume.AcquireLockAsync().WaitAsync(Hang.Limit);
+            await _exports.CloseAsync(writer, mayReconnect: true);
+            await _exports.CloseAsync(reader);
+            Assert.Contains("here", (await OpenAsync("data/v")).Volume.View.Objects.GetLock().ResumableEndpoints);
+        }
+        finally
+        {
+            directory.Delete(recursive: true);
+        }
+    }
+
+    [Fact]
     public async Task A_new_client_sees_neither_an_old_size_nor_what_was_cut_off()
     {
         await OpenAsync("data/c");

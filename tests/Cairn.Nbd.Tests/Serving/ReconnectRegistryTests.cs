@@ -47,8 +47,13 @@ public sealed class ReconnectRegistryTests : IDisposable
         server.Add(_binding);
         server.AdvanceRole(_binding, ClientRole.Displaced);
         server.AdvanceRole(_binding, ClientRole.Writer);
-        StartServer().Add(again);
+        ReconnectRegistry next = StartServer();
+        next.Add(again);
         Assert.Equal(ClientRole.Displaced, again.Role);
+
+        ExportBinding second = _binding with { Role = ClientRole.Unknown };
+        next.Add(second);
+        Assert.Equal(ClientRole.Displaced, second.Role);
     }
 
     [Fact]

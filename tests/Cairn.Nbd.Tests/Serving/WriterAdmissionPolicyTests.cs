@@ -1,13 +1,28 @@
+using System.Diagnostics;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Nbd.Tests.Serving;
 
-public sealed class WriterAdmissionPolicyTests
+public sealed class WriterAdmissionPolicyTests : IDisposable
 {
     private static readonly TimeSpan Limit = VolumeTestContext.Limit;
     private static readonly TimeSpan? Old = ClientProcess.OwnStartTime;
     private static readonly TimeSpan? New = ClientProcess.OwnStartTime + TimeSpan.FromDays(1);
+
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("cairn-");
+
+    /// <summary>Stands for a second guest, since only running processes are recorded.</summary>
+    private readonly Process _other = Process.Start(new ProcessStartInfo("cat") { RedirectStandardInput = true })!;
+
+    public void Dispose()
+    {
+        _other.StandardInput.Close();
+        _other.WaitForExit();
+        _other.Dispose();
+        _directory.Delete(recursive: true);
+    }
 
     /// <param name="wasTakenOver">Whether other clients have written since a client of this server did.</param>
     /// <param name="isLocked">Whether they still own the lock.</param>
@@ -44,8 +59,7 @@ public sealed class WriterAdmissionPolicyTests
         await using Volume volume = await world.CreateAsync(1 << 20);
         await world.TakeOverAsync("here");
         await world.TakeOverAsync("there");
-        WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
-        await policy.AdmitAsync(policy.Register(volume, static () => Old), ClientRole.Reader).WaitAsync(Limit);
+        Assert.True(await new Server(_directory).TryWriteAsync(volume, Environment.ProcessId));
     }
 
     [Theory]
@@ -62,9 +76,48 @@ public sealed class WriterAdmissionPolicyTests
             await world.Pool.BreakLockAsync("v").WaitAsync(Limit);
         }
 
-        WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
-        Task admission = policy.AdmitAsync(policy.Register(volume, static () => Old), ClientRole.Writer).WaitAsync(Limit);
-        Assert.Equal(breaks > 0, await Record.ExceptionAsync(() => admission) is VolumeLockException);
+        Assert.Equal(breaks == 0, await new Server(_directory).TryWriteAsync(volume, Environment.ProcessId, ClientRole.Writer));
+    }
+
+    /// <summary>The first guest hung while it was reconnecting, so that nothing held the lock for it.</summary>
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)] // Breaking the lock erased the monitors' record of the takeover.
+    public async Task A_new_writer_displaces_an_absent_writer_of_the_same_endpoint_permanently(bool wasTakenOver, bool isStrict)
+    {
+        await using VolumeTestContext world = new();
+        await using Volume volume = await world.CreateAsync(1 << 20);
+        await world.TakeOverAsync("here");
+        new Server(_directory).Connect(volume, _other.Id, ClientRole.Writer);
+        if (wasTakenOver)
+        {
+            await (await world.TakeOverAsync("there")).DisposeAsync();
+            await world.Pool.BreakLockAsync("v").WaitAsync(Limit);
+        }
+
+        await world.Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = isStrict }).WaitAsync(Limit);
+        await using Volume served = await world.Pool.OpenAsync("v", "", VolumeMode.Write, new() { Endpoint = "here" }, default);
+        Assert.True(await new Server(_directory).TryWriteAsync(served, Environment.ProcessId));
+
+        Server next = new(_directory);
+        Assert.False(await next.TryWriteAsync(served, _other.Id));
+        Assert.True(await next.TryWriteAsync(served, Environment.ProcessId));
+    }
+
+    /// <summary>A live migration within one host.</summary>
+    [Fact]
+    public async Task Clients_that_write_side_by_side_both_resume_after_a_restart()
+    {
+        await using VolumeTestContext world = new();
+        await (await world.CreateAsync(1 << 20)).DisposeAsync();
+        await using Volume served = await world.Pool.OpenAsync("v", "", VolumeMode.Write, new() { Endpoint = "here" }, default);
+        for (int i = 0; i < 2; i++)
+        {
+            Server server = new(_directory);
+            Assert.True(await server.TryWriteAsync(served, _other.Id));
+            Assert.True(await server.TryWriteAsync(served, Environment.ProcessId));
+        }
     }
 
     /// <param name="isStillConnected">Whether its old connection is still open when it reconnects.</param>
@@ -140,7 +193,8 @@ public sealed class WriterAdmissionPolicyTests
         await world.Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = true }).WaitAsync(Limit);
         WriterAdmissionPolicy policy = new("here", new LocalWriterRegistry());
         VolumeClient exited = policy.Register(volume, static () => Old);
-        exited.Proxied = new ProcessIdentity(Environment.ProcessId, TimeSpan.Zero);
+        ExportBinding binding = new Export(volume).Bind(new ProcessIdentity(Environment.ProcessId, TimeSpan.Zero), "data/v");
+        (exited.Record, exited.IsProxy) = ((new Server(_directory).Registry, binding), true);
         await policy.AdmitAsync(exited).WaitAsync(Limit);
         await policy.AdmitAsync(policy.Register(volume, static () => New)).WaitAsync(Limit);
         await policy.AdmitAsync(policy.Register(volume, static () => New)).WaitAsync(Limit); // Its second connection.
@@ -175,5 +229,38 @@ public sealed class WriterAdmissionPolicyTests
     {
         ExportName? parsed = ExportName.Parse(name);
         Assert.Equal((volume, isShared), (parsed?.ToString(), parsed?.IsShared ?? false));
+    }
+
+    /// <summary>A server at the endpoint "here", which inherits the clients of the previous one.</summary>
+    private sealed class Server
+    {
+        private readonly WriterAdmissionPolicy _policy = new("here", new LocalWriterRegistry());
+
+        public Server(DirectoryInfo directory) =>
+            Registry = _policy.OpenRegistry(Path.Combine(directory.FullName, "socket"), NullLogger.Instance);
+
+        public ReconnectRegistry Registry { get; }
+
+        public VolumeClient Connect(Volume volume, int process, ClientRole role)
+        {
+            ExportBinding binding = new Export(volume).Bind(ClientProcess.Identify(process)!.Value, "data/v") with { Role = role };
+            Registry.Add(binding);
+            VolumeClient client = _policy.Register(volume, static () => Old, PeerName.OfProcess(process));
+            client.Record = (Registry, binding);
+            return client;
+        }
+
+        public async Task<bool> TryWriteAsync(Volume volume, int process, ClientRole role = ClientRole.Reader)
+        {
+            try
+            {
+                await _policy.AdmitAsync(Connect(volume, process, role)).WaitAsync(Limit);
+                return true;
+            }
+            catch (VolumeLockException)
+            {
+                return false;
+            }
+        }
     }
 }

@@ -16,9 +16,23 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
 
     public Task CloseAsync(Export export) => exportManager.CloseAsync(export);
 
-    public Task<string?> AcquireLockOrGetConflictAsync(Export export, bool force, CancellationToken cancellationToken) =>
-        AcquireLockOrGetConflictAsync(
-            export, state => force ? null : FindAcquireConflict(state, export.Volume.IsShared, localClientIds), cancellationToken);
+    public async Task<string?> AcquireLockOrGetConflictAsync(Export export, bool force, CancellationToken cancellationToken)
+    {
+        string? conflict = await AcquireLockOrGetConflictAsync(
+            export,
+            state =>
+            {
+                exportManager.WriterAdmissionPolicy.DisplaceStaleClients(export.Volume, state);
+                return force ? null : FindAcquireConflict(state, export.Volume.IsShared, localClientIds);
+            },
+            cancellationToken).ConfigureAwait(false);
+        if (conflict is null)
+        {
+            exportManager.WriterAdmissionPolicy.DisplaceAbsentWriters(export.Volume);
+        }
+
+        return conflict;
+    }
 
     public Task<string?> ReacquireLockOrGetConflictAsync(Export export, CancellationToken cancellationToken) =>
         AcquireLockOrGetConflictAsync(

@@ -30,7 +30,7 @@ internal sealed class Export(Volume volume)
     public ExportInfo Info => new(volume.Info.ToString(), volume.Size, volume.IsReadOnly);
 
     public ExportBinding Bind(ProcessIdentity process, string name) =>
-        new(process, name, Pool, volume.Info.Id, volume.Info.SnapshotId, volume.Handle!.OpenedVersion);
+        new(process, name, Pool, volume.Info.Id, volume.Info.SnapshotId, volume.Handle!.OpenedVersion) { IsShared = volume.IsShared };
 
     /// <summary>Updates the volume's size and the validity of its handle, if the monitors can be reached.</summary>
     public async Task TryRefreshAsync() => await volume.RefreshAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -108,13 +108,15 @@ internal sealed class ExportManager(
     {
         lock (_lock)
         {
-            export.Volume.ClientsMayReconnect = mayReconnect; // The last client to disconnect determines this.
             if (--export.ReferenceCount > 0)
             {
                 return;
             }
         }
 
+        // If the lock is released while a writer may still return, the monitors have to record whether another writer intervenes.
+        export.Volume.ClientsMayReconnect = mayReconnect || (export.Volume is { ExclusiveLock.AcquiredEpoch: > 0, Lost.IsCompleted: false }
+            && WriterAdmissionPolicy.HasRecordedWriter(export.Volume));
         try
         {
             await export.Volume.DisposeAsync().ConfigureAwait(false);

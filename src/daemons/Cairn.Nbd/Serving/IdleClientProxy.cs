@@ -62,19 +62,15 @@ internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry r
         Export export = await exports.OpenAsync(binding.Name, null, static () => false, binding, stopping).ConfigureAwait(false);
         VolumeClient client = exports.WriterAdmissionPolicy.Register(
             export.Volume, () => binding.Process.StartTime, PeerName.OfProcess(binding.Process.Id));
-        client.Proxied = binding.Process;
+        (client.Record, client.IsProxy) = ((registry, binding), true);
         if (binding.Role == ClientRole.Writer && export.Volume is { IsShared: false, IsReadOnly: false })
         {
-            Task admission = exports.WriterAdmissionPolicy.AdmitAsync(client, binding.Role).WaitAsync(stopping);
-            await admission.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (admission.Exception?.InnerException is VolumeLockException { Reason: ErrorCode.VolumeFenced })
-            {
-                registry.AdvanceRole(binding, ClientRole.Displaced);
-            }
+            await exports.WriterAdmissionPolicy.AdmitAsync(client).WaitAsync(stopping)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         using CancellationTokenRegistration watch =
-            export.Volume.ExclusiveLock.LostToken.Register(() => registry.AdvanceRole(binding, ClientRole.Displaced));
+            export.Volume.ExclusiveLock.LostToken.Register(() => client.AdvanceRole(ClientRole.Displaced));
         _ready.TrySetResult();
         for (Task changed = registry.Changed; IsNeeded() && !export.Volume.Lost.IsCompleted; changed = registry.Changed)
         {
@@ -83,9 +79,6 @@ internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry r
         }
 
         exports.WriterAdmissionPolicy.Unregister(client, disconnectedCleanly: true);
-
-        // If the lock is released while the client may still return, the monitors have to record whether another writer intervenes.
-        bool mayReconnect = registry.FindInterrupted(binding.Process, binding.Name) is not null && binding.Process.IsRunning;
-        await exports.CloseAsync(export, mayReconnect && export.Volume.ExclusiveLock.AcquiredEpoch > 0).ConfigureAwait(false);
+        await exports.CloseAsync(export).ConfigureAwait(false);
     }
 }

@@ -86,7 +86,9 @@ internal sealed class NbdConnection(
             ? $"{_caller?.Entity} {remote.Address}"
             : PeerName.OfProcess(ClientProcess.GetCredentials(socket).Process);
         VolumeClient client = exportManager.WriterAdmissionPolicy.Register(export.Volume, () => ClientProcess.FindStartTime(socket), peer);
-        using CancellationTokenRegistration watch = export.Volume.ExclusiveLock.LostToken.Register(() => AdvanceRole(ClientRole.Displaced));
+        client.Record = _binding is null ? null : (reconnects!, _binding);
+        using CancellationTokenRegistration watch =
+            export.Volume.ExclusiveLock.LostToken.Register(() => client.AdvanceRole(ClientRole.Displaced));
         TransmissionLoop transmission = new(
             input,
             sender,
@@ -94,7 +96,7 @@ internal sealed class NbdConnection(
             negotiatedOptions,
             share,
             () => exportManager.IsAuthorized(export.Volume, _caller),
-            () => AdmitAsync(client),
+            () => exportManager.WriterAdmissionPolicy.AdmitAsync(client),
             OnLockLostAsync);
         // On shutdown, reading stops, but requests that were already received are completed.
         using (stopping.UnsafeRegister(static s => ShutdownReceive((Socket)s!), socket))
@@ -109,20 +111,6 @@ internal sealed class NbdConnection(
                 // A local connection breaks only if one end closes it or exits.
                 _mayReconnect |= !transmission.DisconnectedCleanly && (stopping.IsCancellationRequested || !_isLocal);
             }
-        }
-    }
-
-    private async Task AdmitAsync(VolumeClient client)
-    {
-        await exportManager.WriterAdmissionPolicy.AdmitAsync(client, _binding?.Role ?? ClientRole.Unknown).ConfigureAwait(false);
-        AdvanceRole(ClientRole.Writer);
-    }
-
-    private void AdvanceRole(ClientRole role)
-    {
-        if (_binding is not null)
-        {
-            reconnects!.AdvanceRole(_binding, role);
         }
     }
 

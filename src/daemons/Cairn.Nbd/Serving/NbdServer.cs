@@ -55,9 +55,8 @@ internal sealed class NbdServer(
     {
         logger.Listening(listening.LocalEndPoint!.ToString()!);
         ReconnectRegistry? reconnects = listening.AddressFamily == AddressFamily.Unix
-            ? new(listening.LocalEndPoint.ToString()!, exportManager.WriterAdmissionPolicy.EndpointId, logger)
+            ? exportManager.WriterAdmissionPolicy.OpenRegistry(listening.LocalEndPoint.ToString()!, logger)
             : null;
-        exportManager.WriterAdmissionPolicy.ForgettingTakeover += volume => reconnects?.DisplaceInherited(volume);
         IdleClientProxy[] proxies =
             [.. (reconnects?.Inherited ?? []).Select(b => new IdleClientProxy(exportManager, reconnects!, b, identity.Time))];
         Array.ForEach(proxies, proxy => Track(proxy.RunAsync(stopping)));

@@ -27,6 +27,9 @@ internal sealed record ExportBinding(ProcessIdentity Process, string Name, long 
     /// <summary>The inode number of the client's socket, or 0 if it is unknown.</summary>
     public uint Socket { get; init; }
 
+    /// <summary>Whether the client expects other writers.</summary>
+    public bool IsShared { get; init; }
+
     /// <summary>Set by <see cref="ReconnectRegistry"/>.</summary>
     public ClientRole Role { get; set; }
 
@@ -94,7 +97,11 @@ internal sealed class ReconnectRegistry
     {
         lock (_lock)
         {
-            binding.Role = _interrupted.Where(binding.IsSameClient).Select(static b => b.Role).DefaultIfEmpty(binding.Role).Max();
+            // A client with several connections may have resumed one of them already.
+            IEnumerable<ExportBinding> resumed = _connected.Where(b => binding.Role == ClientRole.Unknown && b.Role > ClientRole.Unknown
+                && (b.Id, b.Version) == (binding.Id, binding.Version));
+            binding.Role =
+                _interrupted.Concat(resumed).Where(binding.IsSameClient).Select(static b => b.Role).DefaultIfEmpty(binding.Role).Max();
 
             // The process may have other connections under this name, whose loss it has not noticed yet.
             _interrupted.RemoveAll(b => b.IsSameClient(binding) && !UnixSocketDiagnostics.IsOpen(b.Socket));
@@ -115,18 +122,12 @@ internal sealed class ReconnectRegistry
         }
     }
 
-    /// <summary>Marks the previous server's writers of a volume as displaced, whether or not they have reconnected.</summary>
-    public void DisplaceInherited((long Pool, string Id) volume)
+    /// <summary>Returns the connected and the interrupted clients of a live volume.</summary>
+    public ExportBinding[] FindClients((long Pool, string Id) volume)
     {
         lock (_lock)
         {
-            foreach (ExportBinding binding in _interrupted.Concat(_connected).ToArray())
-            {
-                if ((binding.Pool, binding.Id) == volume && binding.Role > ClientRole.Reader && Inherited.Any(binding.IsSameClient))
-                {
-                    AdvanceRole(binding, ClientRole.Displaced);
-                }
-            }
+            return [.. _interrupted.Concat(_connected).Where(b => (b.Pool, b.Id) == volume && b.Snapshot == 0)];
         }
     }
 
@@ -142,19 +143,21 @@ internal sealed class ReconnectRegistry
     }
 
     private string Format(ExportBinding b) => string.Join(
-        ' ', BootId, b.Process.Id, b.Process.StartTime.Ticks, b.Socket, b.Pool, b.Id, b.Snapshot, b.Version, b.Role,
+        ' ', BootId, b.Process.Id, b.Process.StartTime.Ticks, b.Socket, b.Pool, b.Id, b.Snapshot, b.Version, b.Role, b.IsShared,
         Uri.EscapeDataString(b.Name), _endpoint) + '\n';
 
     /// <returns>Null if the line is from before a reboot, or is invalid.</returns>
     private ExportBinding? Parse(string line) =>
-        line.Split(' ') is [var boot, _, _, _, _, var id, _, _, _, var name, var endpoint] fields && boot == BootId
+        line.Split(' ') is [var boot, _, _, _, _, var id, _, _, _, var shared, var name, var endpoint] fields && boot == BootId
         && int.TryParse(fields[1], out int process) && long.TryParse(fields[2], out long ticks) && uint.TryParse(fields[3], out uint socket)
         && long.TryParse(fields[4], out long pool) && long.TryParse(fields[6], out long snapshot)
         && ulong.TryParse(fields[7], out ulong version) && Enum.TryParse(fields[8], out ClientRole role)
             ? new(new(process, new(ticks)), Uri.UnescapeDataString(name), pool, id, snapshot, version)
             {
+                Socket = socket, IsShared = shared == bool.TrueString,
+
                 // After a change of the host name, for example, the monitors cannot confirm that a writer's lock is intact.
-                Socket = socket, Role = role == ClientRole.Writer && endpoint != _endpoint ? ClientRole.Unknown : role,
+                Role = role == ClientRole.Writer && endpoint != _endpoint ? ClientRole.Unknown : role,
             }
             : null;
 

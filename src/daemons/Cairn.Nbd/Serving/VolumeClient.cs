@@ -20,9 +20,17 @@ internal sealed class VolumeClient(Volume volume, Func<TimeSpan?> findStartTime,
     /// <summary>The start time of the client's process, or null if it is unknown.</summary>
     public TimeSpan? StartTime => _startTime.Value;
 
-    /// <summary>The process that an <see cref="IdleClientProxy"/> stands for. The proxy notices its exit only after a delay.</summary>
-    public ProcessIdentity? Proxied { get; set; }
+    /// <summary>The record of a local process and the registry that holds it. Null if the client's process cannot be identified.</summary>
+    public (ReconnectRegistry Registry, ExportBinding Binding)? Record { get; set; }
+
+    /// <summary>Whether an <see cref="IdleClientProxy"/> stands for the process. A proxy notices its exit only after a delay.</summary>
+    public bool IsProxy { get; set; }
+
+    /// <summary>What is known about the client's earlier writes.</summary>
+    public ClientRole Role => Record?.Binding.Role ?? ClientRole.Unknown;
 
     /// <summary>The same for all connections of a client. Remote clients that share an address and a certificate count as one.</summary>
     public string Identity => $"{StartTime} {peer}";
+
+    public void AdvanceRole(ClientRole role) => Record?.Registry.AdvanceRole(Record.Value.Binding, role);
 }

@@ -1,5 +1,6 @@
 using Cairn.Client;
 using Cairn.Volumes;
+using Microsoft.Extensions.Logging;
 
 namespace Cairn.Nbd.Serving;
 
@@ -8,6 +9,10 @@ namespace Cairn.Nbd.Serving;
 /// reconnects after it hung or lost this server for a while must not reclaim the lock from a newer writer, because its view of the volume
 /// is stale.
 /// </summary>
+/// <remarks>
+/// The monitors record whether a writer on another endpoint has intervened (<see cref="IsStale"/>). They cannot distinguish the writers of
+/// one endpoint, so a new one is admitted only after every local client that it displaces has been recorded as displaced.
+/// </remarks>
 /// <param name="endpointId">
 /// The identifier of the endpoint at which clients reach this server and reached its predecessor. See
 /// <see cref="NamespaceLockOwner.Endpoint"/>.
@@ -20,6 +25,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     private readonly Lock _lock = new();
     private readonly HashSet<VolumeClient> _clients = [];
     private readonly HashSet<VolumeClient> _admitted = [];
+    private readonly List<ReconnectRegistry> _registries = [];
 
     /// <summary>
     /// The processes that had a volume open when its lock was lost, and whose connection has since ended without a clean disconnect. Each
@@ -27,13 +33,29 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     /// </summary>
     private readonly HashSet<((long, string) Volume, TimeSpan Start)> _stale = [];
 
-    public string EndpointId => endpointId;
+    /// <summary>Whether the lock's state shows that another writer may have intervened since a client of an endpoint last wrote.</summary>
+    public static bool IsStale(ClientRole role, bool isShared, string endpoint, NamespaceLock state) => role switch
+    {
+        ClientRole.Reader => false,
+        ClientRole.Displaced => true,
+        _ when state.TakenOverEndpoints.Contains(endpoint) => true,
 
-    /// <summary>
-    /// Raised with the volume's ID before a new client acquires a lock that an earlier server lost. That erases the monitors' record of the
-    /// takeover, although the clients of that server must still not write.
-    /// </summary>
-    public event Action<(long Pool, string Id)>? ForgettingTakeover;
+        // The absence of a takeover is not enough for a known writer, because breaking a lock erases that record.
+        _ => role == ClientRole.Writer && !isShared
+            && !state.Owners.Any(o => o.Endpoint == endpoint) && !state.ResumableEndpoints.Contains(endpoint),
+    };
+
+    /// <summary>Loads the record of the clients of a Unix socket, and takes them into account from now on.</summary>
+    public ReconnectRegistry OpenRegistry(string socketPath, ILogger logger)
+    {
+        ReconnectRegistry registry = new(socketPath, endpointId, logger);
+        lock (_lock)
+        {
+            _registries.Add(registry);
+        }
+
+        return registry;
+    }
 
     /// <summary>Registers a client of a volume. Pass the result to <see cref="Unregister"/> when it is done.</summary>
     /// <param name="findStartTime">Returns the start time of the client's process, or null if it is unknown.</param>
@@ -50,9 +72,8 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     }
 
     /// <summary>Acquires the lock for a client. Await this before the client's first write.</summary>
-    /// <param name="role">What is known about the client's use of earlier servers.</param>
     /// <exception cref="VolumeLockException">The client is not allowed to write.</exception>
-    public async Task AdmitAsync(VolumeClient client, ClientRole role = ClientRole.Unknown)
+    public async Task AdmitAsync(VolumeClient client)
     {
         if (!writers.TryAddClient(client))
         {
@@ -60,13 +81,27 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
                 $"volume {client.Volume.Info} is attached to this host; run 'cairn volume detach' first", code: ErrorCode.VolumeAttached);
         }
 
-        await client.Volume.AcquireLockAsync(state => GetRefusalReason(client, role, state)).ConfigureAwait(false);
+        try
+        {
+            await client.Volume.AcquireLockAsync(state => GetRefusalReason(client, state)).ConfigureAwait(false);
+        }
+        catch (VolumeLockException e) when (e.Reason == ErrorCode.VolumeFenced && client.Role == ClientRole.Writer)
+        {
+            client.AdvanceRole(ClientRole.Displaced);
+            throw;
+        }
+
         lock (_lock)
         {
+            if (client.Role == ClientRole.Displaced)
+            {
+                throw new VolumeLockException(DisplacedReason);
+            }
+
             // To the monitors, all clients of this server are one writer.
-            if (client.Volume is { Info.HasStrictLock: true, IsShared: false }
-                && _admitted.Any(other => other.Volume == client.Volume && other.Identity != client.Identity
-                    && other.Proxied is not { IsRunning: false }))
+            bool isStrict = client.Volume is { Info.HasStrictLock: true, IsShared: false };
+            if (isStrict && _admitted.Any(other => other.Volume == client.Volume && other.Identity != client.Identity
+                && other is not { IsProxy: true, Record.Binding.Process.IsRunning: false }))
             {
                 throw new VolumeLockException(
                     $"volume {client.Volume.Info} has a strict lock, which is held by another client of this server",
@@ -74,6 +109,31 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
             }
 
             _admitted.Add(client);
+
+            // Without a strict lock, clients that wrote side by side before a restart resume in any order.
+            if (isStrict || client.Role != ClientRole.Writer)
+            {
+                DisplaceAbsentWriters(client.Volume);
+            }
+
+            client.AdvanceRole(ClientRole.Writer);
+        }
+    }
+
+    /// <summary>Call this before a new writer acquires the lock, which erases what the monitors know about its former writers.</summary>
+    public void DisplaceStaleClients(Volume volume, NamespaceLock state) =>
+        Displace(volume, b => IsStale(b.Role, b.IsShared, endpointId, state));
+
+    /// <summary>Call this before a new writer's first write.</summary>
+    public void DisplaceAbsentWriters(Volume volume) => Displace(volume, b => IsAbsentWriter(b) && !(b.IsShared && volume.IsShared));
+
+    /// <summary>Whether a local process that has written to the volume may still write again.</summary>
+    public bool HasRecordedWriter(Volume volume)
+    {
+        lock (_lock)
+        {
+            return _registries.Any(r => r.FindClients((volume.Info.PoolId, volume.Info.Id)).Any(
+                b => b.Role == ClientRole.Writer && b.Process.IsRunning));
         }
     }
 
@@ -102,31 +162,43 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         }
     }
 
-    private string? GetRefusalReason(VolumeClient client, ClientRole role, NamespaceLock state)
+    private string? GetRefusalReason(VolumeClient client, NamespaceLock state)
     {
-        // The absence of a takeover is not enough for a known writer, because breaking a lock erases that record.
-        bool isLockIntact = state.Owners.Any(o => o.Endpoint == endpointId) || state.ResumableEndpoints.Contains(endpointId);
         TimeSpan[] stale = FindStaleProcesses(client.VolumeId);
-        if (role == ClientRole.Displaced || (role == ClientRole.Writer && !client.Volume.IsShared && !isLockIntact)
-            || (stale.Length > 0 && client.StartTime is { } start && stale.Contains(start)))
+        if (stale.Length > 0 && client.StartTime is { } start && stale.Contains(start))
         {
             return DisplacedReason;
         }
 
-        if (!state.TakenOverEndpoints.Contains(endpointId))
+        ClientRole role = client.Role;
+        if (!IsStale(role, client.Volume.IsShared, endpointId, state)
+            || (role == ClientRole.Unknown && client.StartTime > ClientProcess.OwnStartTime))
         {
-            return null;
-        }
-
-        if (role == ClientRole.Reader || client.StartTime > ClientProcess.OwnStartTime)
-        {
-            ForgettingTakeover?.Invoke(client.VolumeId);
+            DisplaceStaleClients(client.Volume, state);
             return null;
         }
 
         // A client that is older than this server may have had the volume open through the previous server.
-        return "another client has written to the volume, so this client's cached data may be stale; restart this client, "
-            + "and if the error persists, run 'cairn volume break-lock'";
+        return role != ClientRole.Unknown ? DisplacedReason
+            : "another client has written to the volume, so this client's cached data may be stale; restart this client, "
+                + "and if the error persists, run 'cairn volume break-lock'";
+    }
+
+    private bool IsAbsentWriter(ExportBinding binding) => binding.Role == ClientRole.Writer
+        && !_admitted.Any(c => c.VolumeId == (binding.Pool, binding.Id) && c.Record?.Binding.Process == binding.Process);
+
+    private void Displace(Volume volume, Func<ExportBinding, bool> predicate)
+    {
+        lock (_lock)
+        {
+            foreach (ReconnectRegistry registry in _registries)
+            {
+                foreach (ExportBinding binding in registry.FindClients((volume.Info.PoolId, volume.Info.Id)).Where(predicate))
+                {
+                    registry.AdvanceRole(binding, ClientRole.Displaced);
+                }
+            }
+        }
     }
 
     /// <summary>
