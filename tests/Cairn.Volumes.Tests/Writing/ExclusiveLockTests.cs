@@ -23,6 +23,23 @@ public sealed class ExclusiveLockTests
         Assert.Equal("other", Assert.Single(world.Pool.GetLockOwners(volume.Info)).Host);
     });
 
+    /// <summary>Other clients can read a write before it is acknowledged, so the owner must no longer report a hole there.</summary>
+    [Fact]
+    public void An_object_of_a_clone_counts_as_existing_while_its_first_write_is_in_flight() => Simulate(async world =>
+    {
+        await world.CreateCloneAsync();
+        await using Volume volume = await world.Pool.OpenAsync("c");
+        await volume.AcquireLockAsync();
+        world.BlockOsds(world.Process);
+        Task writing = WriteAsync(volume, 0, Bytes(1, ObjectSize));
+        await world.DelayAsync(1);
+        (bool written, bool other) = (volume.ExclusiveLock.IsObjectAbsent(0), volume.ExclusiveLock.IsObjectAbsent(1));
+
+        world.UnblockAll();
+        await writing;
+        Assert.Equal((false, true), (written, other));
+    });
+
     /// <summary>No caller is waiting for it any more, and it would lock out all other clients for the life of the process.</summary>
     [Fact]
     public void A_lock_that_is_being_acquired_when_the_volume_is_closed_is_released() => Simulate(async world =>
