@@ -42,6 +42,25 @@ public sealed class ExportManagerTests : IAsyncLifetime
         ErrorAssert.Is(ErrorCode.VolumeInvalidated, await Assert.ThrowsAsync<VolumeException>(() => ReadLastByteAsync(idle)));
     }
 
+    [Theory]
+    [InlineData("data/v", "data/v:shared")]
+    [InlineData("data/v:shared", "data/v")]
+    public async Task Each_client_gets_the_mode_that_it_requested_and_only_one_mode_can_write(string first, string second)
+    {
+        (Export reader, Export writer) = (await OpenAsync(first), await OpenAsync(second));
+        Assert.Equal((first != "data/v", second != "data/v"), (reader.Volume.IsShared, writer.Volume.IsShared));
+        WriterAdmissionPolicy policy = _exports.WriterAdmissionPolicy;
+        Task AdmitAsync(Export export) => policy.AdmitAsync(policy.Register(export.Volume, static () => null)).WaitAsync(Hang.Limit);
+        await AdmitAsync(writer);
+        await writer.Volume.WriteAsync(Size - 1, new byte[] { 9 });
+        Assert.Equal(9, await ReadLastByteAsync(reader));
+        ErrorAssert.Is(ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeLockException>(() => AdmitAsync(reader)));
+
+        await _exports.CloseAsync(reader);
+        Assert.Single(Pool.GetLockOwners(writer.Volume.Info));
+        await writer.Volume.WriteAsync(0, new byte[1]);
+    }
+
     [Fact]
     public async Task An_absent_writer_can_still_resume_after_a_reader_has_closed_the_volume()
     {

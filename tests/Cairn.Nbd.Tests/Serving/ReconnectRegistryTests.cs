@@ -76,6 +76,20 @@ public sealed class ReconnectRegistryTests : IDisposable
         Assert.Equal(binding.Socket == 0, StartServer().IsInUse(binding));
     }
 
+    /// <summary>The monitors know the clients' lock, and any takeover of it, only under the old identifier.</summary>
+    [Fact]
+    public void A_server_keeps_the_endpoint_ID_of_running_clients_only_on_the_socket_that_it_names()
+    {
+        string alias = Directory.CreateSymbolicLink(Path.Combine(_directory.FullName, "alias"), _directory.FullName).FullName;
+        string previous = $"old-name machine  {Path.Combine(_directory.FullName, "first")}";
+        foreach (string name in (string[])["first", "second"])
+        {
+            new ReconnectRegistry(Path.Combine(_directory.FullName, name), previous, NullLogger.Instance).Add(_binding);
+            using Socket listener = ListenerSocketFactory.ListenUnix(Path.Combine(alias, name));
+            Assert.Equal(name == "first", ListenerSocketFactory.GetEndpointId([listener]) == previous);
+        }
+    }
+
     private ExportBinding? Find(ReconnectRegistry server) => server.FindInterrupted(_binding.Process, _binding.Name);
 
     private ReconnectRegistry StartServer() => new(Path.Combine(_directory.FullName, "socket"), "here", NullLogger.Instance);

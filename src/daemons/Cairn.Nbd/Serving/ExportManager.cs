@@ -27,7 +27,7 @@ internal sealed class ExportManager(
 {
     private readonly Lock _lock = new();
     private readonly SemaphoreSlim _listGate = new(1, 1);
-    private readonly Dictionary<(long Pool, string Id, long Snapshot, bool IsReadOnly), Export> _open = [];
+    private readonly Dictionary<(long Pool, string Id, long Snapshot, VolumeMode Mode), Export> _open = [];
 
     /// <summary>Determines which clients may write.</summary>
     public WriterAdmissionPolicy WriterAdmissionPolicy { get; } = new(endpointId, writers);
@@ -125,7 +125,7 @@ internal sealed class ExportManager(
         {
             lock (_lock)
             {
-                var key = GetKey(export.Volume.Info, export.Volume.IsReadOnly);
+                var key = GetKey(export.Volume.Info, GetMode(export.Volume.IsReadOnly, export.Volume.IsShared));
                 if (_open.GetValueOrDefault(key) == export)
                 {
                     _open.Remove(key);
@@ -184,7 +184,12 @@ internal sealed class ExportManager(
         }
     }
 
-    private static (long, string, long, bool) GetKey(VolumeInfo info, bool readOnly) => (info.PoolId, info.Id, info.SnapshotId, readOnly);
+    /// <summary>Each mode has its own export, so that no client inherits the mode of another. Only one of them can own the lock.</summary>
+    private static (long, string, long, VolumeMode) GetKey(VolumeInfo info, VolumeMode mode) =>
+        (info.PoolId, info.Id, info.SnapshotId, mode);
+
+    private static VolumeMode GetMode(bool readOnly, bool shares) =>
+        readOnly ? VolumeMode.Read : shares ? VolumeMode.Write | VolumeMode.Shared : VolumeMode.Write;
 
     private static async Task<VolumeInfo> GetInfoAsync(
         VolumePool pool, VolumeReference volume, string? snapshot, CancellationToken cancellationToken) => snapshot is null
@@ -199,12 +204,12 @@ internal sealed class ExportManager(
     private async Task<Export> OpenAsync(
         VolumePool pool, VolumeInfo info, bool shares, bool readOnly, Func<bool>? isNewClient, CancellationToken cancellationToken)
     {
-        VolumeMode mode = readOnly ? VolumeMode.Read : shares ? VolumeMode.Write | VolumeMode.Shared : VolumeMode.Write;
+        VolumeMode mode = GetMode(readOnly, shares);
         while (true)
         {
-            if (TryAddReference(GetKey(info, readOnly), out Export? existing))
+            if (TryAddReference(GetKey(info, mode), out Export? existing))
             {
-                if (await CanJoinAsync(existing!, mode, isNewClient).ConfigureAwait(false))
+                if (await CanJoinAsync(existing!, isNewClient).ConfigureAwait(false))
                 {
                     return existing!;
                 }
@@ -222,7 +227,7 @@ internal sealed class ExportManager(
             Export opened = await CreateExportAsync(pool, info, mode, isNewClient, cancellationToken).ConfigureAwait(false);
             lock (_lock)
             {
-                if (_open.TryAdd(GetKey(info, readOnly), opened))
+                if (_open.TryAdd(GetKey(info, mode), opened))
                 {
                     return opened;
                 }
@@ -234,7 +239,7 @@ internal sealed class ExportManager(
 
     /// <summary>Brings an open export up to date for a new client. If the client cannot use it, its reference is dropped.</summary>
     /// <returns>False if the export's handle has become invalid, so that the volume has to be opened again.</returns>
-    private async Task<bool> CanJoinAsync(Export export, VolumeMode mode, Func<bool>? isNewClient)
+    private async Task<bool> CanJoinAsync(Export export, Func<bool>? isNewClient)
     {
         if (export.ResumeRefusal is { } refusal && isNewClient?.Invoke() != true)
         {
@@ -245,9 +250,7 @@ internal sealed class ExportManager(
         try
         {
             await export.Volume.RefreshAsync().ConfigureAwait(false);
-            return !mode.HasFlag(VolumeMode.Shared) || export.Volume.IsShared ? true : throw new ExportException(
-                OptionReplyType.Policy,
-                $"volume {export.Volume.Info} is already open on this server in exclusive mode and cannot be shared");
+            return true;
         }
         catch (Exception e)
         {
@@ -303,8 +306,8 @@ internal sealed class ExportManager(
         }
     }
 
-    /// <returns>Whether a reference was added. If not, the export is being closed or is not open.</returns>
-    private bool TryAddReference((long, string, long, bool) key, out Export? export)
+    /// <returns>Whether a reference was added. If not, the result is an export of the volume that is being closed, or null.</returns>
+    private bool TryAddReference((long, string, long, VolumeMode Mode) key, out Export? export)
     {
         lock (_lock)
         {
@@ -315,6 +318,8 @@ internal sealed class ExportManager(
                 export = null;
             }
 
+            Export? otherMode = _open.GetValueOrDefault(key with { Mode = key.Mode ^ VolumeMode.Shared });
+            export ??= otherMode?.ReferenceCount == 0 ? otherMode : null;
             bool isOpen = export?.ReferenceCount > 0;
             if (isOpen)
             {

@@ -25,16 +25,27 @@ internal static class ListenerSocketFactory
 
     /// <summary>
     /// Returns a cluster-wide unique identifier of the address at which clients reach this server. The next server that listens there takes
-    /// over its clients.
+    /// over its clients. While they are running, it keeps the identifier even if the host or the socket is now known by another name.
     /// </summary>
     public static string GetEndpointId(IReadOnlyList<Socket> listeners)
     {
+        foreach (string path in listeners.Where(static s => s.AddressFamily == AddressFamily.Unix).Select(static s => $"{s.LocalEndPoint}"))
+        {
+            // The previous server's other sockets may now belong to different servers, which must not have the same identifier.
+            if (ReconnectRegistry.FindEndpointId(path) is { } id && id.Split(' ', 4) is [_, _, _, var first]
+                && FileStatus.IsSameFile(first, path))
+            {
+                return id;
+            }
+        }
+
         // Cloned hosts, such as containers, may have the same name.
         string machine = File.Exists(MachineIdPath) ? File.ReadAllText(MachineIdPath).Trim() : "";
         EndPoint? address = listeners.Select(static s => s.LocalEndPoint).FirstOrDefault();
         // Each network namespace has its own loopback interface.
         string? network = address is IPEndPoint ? new FileInfo(NetworkPath).LinkTarget : "";
-        return $"{Environment.MachineName} {machine} {network} {address}";
+        string name = address is null or IPEndPoint ? $"{address}" : Path.GetFullPath($"{address}");
+        return $"{Environment.MachineName} {machine} {network} {name}";
     }
 
     /// <summary>Listens on a Unix socket. A stale socket left by a dead process is replaced.</summary>

@@ -58,12 +58,8 @@ internal sealed class ReconnectRegistry
     /// <param name="endpointId">The endpoint under which the monitors know this server.</param>
     public ReconnectRegistry(string socketPath, string endpointId, ILogger logger)
     {
-        // The directory is the administrator's choice, and may be a symbolic link such as /var/run.
-        _path = Path.Join(Path.GetDirectoryName(Path.GetFullPath(socketPath)), ".", Path.GetFileName(socketPath) + ".clients");
-        (_endpoint, _logger) = (Uri.EscapeDataString(endpointId), logger);
-        using SafeFileHandle? file = UntrustedFile.TryOpenOwn(_path);
-        using StreamReader? reader = file is null ? null : new StreamReader(new FileStream(file, FileAccess.Read));
-        _interrupted.AddRange((reader?.ReadToEnd() ?? "").Split('\n').Select(Parse).OfType<ExportBinding>());
+        (_path, _endpoint, _logger) = (GetPath(socketPath), Uri.EscapeDataString(endpointId), logger);
+        _interrupted.AddRange(ReadLines(_path).Select(Parse).OfType<ExportBinding>());
         Inherited = [.. _interrupted];
     }
 
@@ -72,6 +68,11 @@ internal sealed class ReconnectRegistry
 
     /// <summary>Completes at the next change.</summary>
     public Task Changed => Volatile.Read(ref _changed).Task;
+
+    /// <summary>Returns the endpoint ID of the previous server, or null if none of its clients is still running.</summary>
+    public static string? FindEndpointId(string socketPath) => ReadLines(GetPath(socketPath))
+        .Where(static line => Parse(line) is { Process.IsRunning: true }).Select(static line => Uri.UnescapeDataString(line.Split(' ')[^1]))
+        .FirstOrDefault();
 
     /// <summary>Whether the client has reconnected and is still connected, or has not yet noticed that its connection was lost.</summary>
     public bool IsInUse(ExportBinding binding)
@@ -142,22 +143,30 @@ internal sealed class ReconnectRegistry
         }
     }
 
+    /// <summary>The directory is the administrator's choice, and may be a symbolic link such as /var/run.</summary>
+    private static string GetPath(string socketPath) =>
+        Path.Join(Path.GetDirectoryName(Path.GetFullPath(socketPath)), ".", Path.GetFileName(socketPath) + ".clients");
+
+    private static string[] ReadLines(string path)
+    {
+        using SafeFileHandle? file = UntrustedFile.TryOpenOwn(path);
+        using StreamReader? reader = file is null ? null : new StreamReader(new FileStream(file, FileAccess.Read));
+        return (reader?.ReadToEnd() ?? "").Split('\n');
+    }
+
     private string Format(ExportBinding b) => string.Join(
         ' ', BootId, b.Process.Id, b.Process.StartTime.Ticks, b.Socket, b.Pool, b.Id, b.Snapshot, b.Version, b.Role, b.IsShared,
         Uri.EscapeDataString(b.Name), _endpoint) + '\n';
 
     /// <returns>Null if the line is from before a reboot, or is invalid.</returns>
-    private ExportBinding? Parse(string line) =>
-        line.Split(' ') is [var boot, _, _, _, _, var id, _, _, _, var shared, var name, var endpoint] fields && boot == BootId
+    private static ExportBinding? Parse(string line) =>
+        line.Split(' ') is [var boot, _, _, _, _, var id, _, _, _, var shared, var name, _] fields && boot == BootId
         && int.TryParse(fields[1], out int process) && long.TryParse(fields[2], out long ticks) && uint.TryParse(fields[3], out uint socket)
         && long.TryParse(fields[4], out long pool) && long.TryParse(fields[6], out long snapshot)
         && ulong.TryParse(fields[7], out ulong version) && Enum.TryParse(fields[8], out ClientRole role)
             ? new(new(process, new(ticks)), Uri.UnescapeDataString(name), pool, id, snapshot, version)
             {
-                Socket = socket, IsShared = shared == bool.TrueString,
-
-                // After a change of the host name, for example, the monitors cannot confirm that a writer's lock is intact.
-                Role = role == ClientRole.Writer && endpoint != _endpoint ? ClientRole.Unknown : role,
+                Socket = socket, Role = role, IsShared = shared == bool.TrueString,
             }
             : null;
 

@@ -90,6 +90,11 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
             client.AdvanceRole(ClientRole.Displaced);
             throw;
         }
+        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInUse && e is not VolumeLockException)
+        {
+            string mode = client.Volume.IsShared ? "exclusive" : "shared";
+            throw new VolumeLockException($"volume {client.Volume.Info} is already locked by this server in {mode} mode", e, e.Reason);
+        }
 
         lock (_lock)
         {
