@@ -127,12 +127,44 @@ public sealed class ImportTests
         await WriteAsync(guest, 0, 3);
     });
 
+    [Fact]
+    public void A_superseded_import_whose_input_fails_does_not_undo_another_job() => Simulate(async world =>
+    {
+        await world.CreateWithSnapshotAsync();
+        await world.Pool.Snapshots.CreateAsync("v", "mon");
+        StalledPipe input = new(CreateDiff("mon", "tue", Size).ToArray()[..^1], world);
+        Task import = (await world.AddHostAsync("stalled")).Pool.Transfer.ImportDiffAsync("v", input);
+        await world.UntilAsync(() => input.IsStalled);
+        await world.Pool.Snapshots.RestoreAsync("v", "mon", force: true);
+        VolumeProcess host = await world.AddHostAsync("killed");
+        _ = host.Pool.Snapshots.RestoreAsync("v", "s", progress: world.KillOnProgress(host.Process));
+        await world.UntilAsync(() => !host.Process.IsRunning);
+        await world.DelayAsync(60);
+
+        input.IsStalled = false;
+        await FailsAsync(ErrorCode.VolumeInvalidated, import);
+        await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.OpenAsync("v"));
+    });
+
     /// <summary>Creates a diff that fills the first block with nines.</summary>
     internal static MemoryStream CreateDiff(string? from, string? to, long size) => new(
     [
         .. RbdDiff.Encode(new DiffHeader(from, to, size)), .. RbdDiff.Encode(new DiffRecord(0, Block, Bytes(9, Block))), .. Bytes(9, Block),
         RbdDiff.Tag.End,
     ]);
+
+    /// <summary>Waits at the end of its data until <see cref="IsStalled"/> is cleared.</summary>
+    private sealed class StalledPipe(byte[] bytes, SimulatedVolumes world) : MemoryStream(bytes)
+    {
+        public bool IsStalled { get; set; }
+
+        public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+        {
+            IsStalled = Position == Length;
+            await world.UntilAsync(() => !IsStalled);
+            return Read(buffer.Span);
+        }
+    }
 
     private sealed class Pipe(byte[] bytes) : MemoryStream(bytes)
     {

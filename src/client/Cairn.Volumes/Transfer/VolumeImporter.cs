@@ -182,7 +182,17 @@ internal sealed class VolumeImporter(VolumePool pool)
         {
             await using (job.NoContext())
             {
-                await work(job).NoContext();
+                try
+                {
+                    await work(job).NoContext();
+                }
+                catch (Exception error) when (IsBadInput(error))
+                {
+                    // If the job has been superseded while its input stalled, an undo would affect another process's job.
+                    await job.Volume.RefreshAsync().NoContext();
+                    throw;
+                }
+
                 isApplied = true;
                 return pool.ToInfo(await job.FinishAsync(cancellationToken).NoContext());
             }
