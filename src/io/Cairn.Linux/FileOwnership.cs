@@ -1,3 +1,5 @@
+using Microsoft.Win32.SafeHandles;
+
 namespace Cairn.Linux;
 
 /// <summary>Preserves file ownership, so that a key reissued by root stays readable for the daemon, which runs as another user.</summary>
@@ -14,6 +16,20 @@ public static class FileOwnership
         if (Libc.statx(AtCurrentDirectory, from, 0, UserAndGroup, out FileStatus stat) == 0 && Libc.chown(to, stat.User, stat.Group) == 0)
         {
             File.SetUnixFileMode(to, File.GetUnixFileMode(from) & MostPermissiveMode);
+        }
+    }
+
+    /// <summary>
+    /// Gives an open file the owner, group and permissions of the file that it will replace, as far as this process may. If the group
+    /// cannot be kept, the new group gets no permissions.
+    /// </summary>
+    public static void Inherit(string from, SafeFileHandle to)
+    {
+        const uint Unchanged = uint.MaxValue, Mode = 0x2, Permissions = 0x1FF, GroupPermissions = 0x38;
+        if (Libc.statx(AtCurrentDirectory, from, 0, UserAndGroup | Mode, out FileStatus stat) == 0)
+        {
+            bool keepsGroup = Libc.fchown(to, stat.User, stat.Group) == 0 || Libc.fchown(to, Unchanged, stat.Group) == 0;
+            _ = Libc.fchmod(to, stat.Mode & Permissions & ~(keepsGroup ? 0 : GroupPermissions)); // Not every file system has modes.
         }
     }
 }

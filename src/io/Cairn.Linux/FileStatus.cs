@@ -15,6 +15,9 @@ public struct FileStatus
     [FieldOffset(28)]
     public ushort Mode;
 
+    [FieldOffset(32)]
+    public ulong Inode;
+
     [FieldOffset(48)]
     public long Blocks;
 
@@ -35,5 +38,14 @@ public struct FileStatus
     {
         const int WorkingDirectory = -100, NoFollow = 0x100, WantType = 1, TypeMask = 0xF000, SocketType = 0xC000;
         return Libc.statx(WorkingDirectory, path, NoFollow, WantType, out FileStatus status) == 0 && (status.Mode & TypeMask) == SocketType;
+    }
+
+    /// <summary>Whether both paths lead to the same existing file. Symbolic links are followed.</summary>
+    public static bool IsSameFile(string path, string otherPath)
+    {
+        const int WorkingDirectory = -100, WantInode = 0x100;
+        return Libc.statx(WorkingDirectory, path, 0, WantInode, out FileStatus a) == 0
+            && Libc.statx(WorkingDirectory, otherPath, 0, WantInode, out FileStatus b) == 0
+            && (a.Major, a.Minor, a.Inode) == (b.Major, b.Minor, b.Inode);
     }
 }

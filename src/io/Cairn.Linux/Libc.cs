@@ -54,6 +54,12 @@ public static unsafe partial class Libc
     [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int chown(string path, uint user, uint group);
 
+    [LibraryImport("libc", SetLastError = true)]
+    public static partial int fchown(SafeHandle file, uint user, uint group);
+
+    [LibraryImport("libc", SetLastError = true)]
+    public static partial int fchmod(SafeHandle file, uint mode);
+
     [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int statx(int directory, string path, int flags, uint mask, out FileStatus status);
 

@@ -38,6 +38,20 @@ public sealed class ExportFileStreamTests : IDisposable
     }
 
     [Fact]
+    public void The_umask_does_not_change_the_permissions_of_a_file_that_is_replaced()
+    {
+        const UnixFileMode Everyone = (UnixFileMode)0b110_110_110;
+        string path = _directory.Write("backup", "last night");
+        File.SetUnixFileMode(path, Everyone);
+        using (ExportFileStream output = ExportFileStream.Open(path, size: 0))
+        {
+            output.Commit();
+        }
+
+        Assert.Equal(Everyone, File.GetUnixFileMode(path));
+    }
+
+    [Fact]
     public void A_device_is_written_directly()
     {
         using ExportFileStream output = ExportFileStream.Open("/dev/null", size: 4096);

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Text;
 using System.Text.Json;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
@@ -85,6 +86,7 @@ public sealed class VolumeCommandLineTests(VolumeCluster volumes) : IClassFixtur
         Assert.DoesNotContain("1 file", await Cluster.CairnAsync("volume", "import", file, "vms/guest", "--raw"), StringComparison.Ordinal);
         ErrorAssert.Mentions(await Cluster.CairnAsync("volume", "export", "vms/guest", file), "replaced");
         Assert.Equal(image, await File.ReadAllBytesAsync(file));
+        Assert.Equal(Encoding.ASCII.GetString(image), await Cluster.CairnAsync("volume", "export", "vms/guest", "/dev/stdout"));
     }
 
     [Fact]

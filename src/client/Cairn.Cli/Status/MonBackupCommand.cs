@@ -19,14 +19,15 @@ internal static class MonBackupCommand
             { file };
         return command.WithAction(async (cli, cancellationToken) =>
         {
-            if (cli.Get(file) != "-")
+            bool isStandardOutput = StandardOutput.IsDestination(cli.Get(file));
+            if (!isStandardOutput)
             {
                 ValidateDestination(cli.Get(file));
             }
 
             BackupReply reply = await cli.Monitors.CallAsync(
                 (m, options) => m.BackupAsync(new BackupRequest(), options), cancellationToken);
-            if (cli.Get(file) == "-")
+            if (isStandardOutput)
             {
                 await using Stream output = new StandardOutput();
                 await output.WriteAsync(reply.File.Memory, cancellationToken);

@@ -45,15 +45,17 @@ internal sealed class ExportFileStream : Stream
         FileModeInfo? existing = FileModeInfo.FromPath(path);
         if (existing is null or { IsRegularFile: true })
         {
-            // A symbolic link is kept, and so are the permissions of the file that is replaced.
+            // A symbolic link is kept, and so are the owner and the permissions of the file that is replaced.
             string target = new FileInfo(path) is { LinkTarget: not null } link ? link.ResolveLinkTarget(true)!.FullName : path;
             FileStreamOptions options = new()
             {
-                Mode = FileMode.CreateNew, Access = FileAccess.Write, BufferSize = 0, UnixCreateMode = existing?.Permissions,
+                Mode = FileMode.CreateNew, Access = FileAccess.Write, BufferSize = 0,
+                UnixCreateMode = existing is null ? null : UnixFileMode.UserRead | UnixFileMode.UserWrite,
             };
             string directory = Path.GetDirectoryName(Path.GetFullPath(target))!;
-            return new ExportFileStream(
-                new FileStream(Path.Combine(directory, $"cairn-export-{Guid.NewGuid():N}.partial"), options), target, isDisk: false);
+            FileStream partial = new(Path.Combine(directory, $"cairn-export-{Guid.NewGuid():N}.partial"), options);
+            FileOwnership.Inherit(target, partial.SafeFileHandle);
+            return new ExportFileStream(partial, target, isDisk: false);
         }
 
         FileStream file = new(path, FileMode.Open, FileAccess.Write, FileShare.None, bufferSize: 0);
