@@ -60,6 +60,10 @@ public static unsafe partial class Libc
     [LibraryImport("libc", SetLastError = true)]
     public static partial int fchmod(SafeHandle file, uint mode);
 
+    /// <param name="limits">The soft and the hard limit.</param>
+    [LibraryImport("libc")]
+    public static partial int getrlimit(int resource, Span<ulong> limits);
+
     [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int statx(int directory, string path, int flags, uint mask, out FileStatus status);
 

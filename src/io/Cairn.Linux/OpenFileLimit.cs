@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace Cairn.Linux;
 
 /// <summary>
@@ -7,16 +5,16 @@ namespace Cairn.Linux;
 /// </summary>
 public static class OpenFileLimit
 {
-    private const string Line = "Max open files";
+    private const int OpenFiles = 7; // RLIMIT_NOFILE
     private const int Unlimited = 1 << 20;
 
-    /// <summary>The maximum number of open file descriptors.</summary>
-    public static int Max { get; } = Read();
-
-    private static int Read()
+    /// <summary>The maximum number of open file descriptors. An administrator can change it while the process is running.</summary>
+    public static int Max
     {
-        string limits = File.ReadLines("/proc/self/limits").First(static l => l.StartsWith(Line, StringComparison.Ordinal));
-        string soft = limits[Line.Length..].Split(' ', StringSplitOptions.RemoveEmptyEntries)[0];
-        return int.TryParse(soft, NumberStyles.None, CultureInfo.InvariantCulture, out int max) ? Math.Min(max, Unlimited) : Unlimited;
+        get
+        {
+            Span<ulong> limits = [0, 0];
+            return Libc.getrlimit(OpenFiles, limits) == 0 ? (int)Math.Min(limits[0], Unlimited) : Unlimited;
+        }
     }
 }

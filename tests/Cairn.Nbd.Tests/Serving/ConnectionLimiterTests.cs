@@ -10,8 +10,18 @@ public sealed class ConnectionLimiterTests
     private readonly FakeTimeProvider _time = new();
     private readonly CountingLogger _logger = new();
     private readonly ConnectionLimiter _limiter;
+    private int _maxHandshakes = 4;
 
-    public ConnectionLimiterTests() => _limiter = new(maxConnections: 8, maxHandshakes: 4, _time, _logger);
+    public ConnectionLimiterTests() => _limiter = new(maxConnections: static () => 8, () => _maxHandshakes, _time, _logger);
+
+    [Fact]
+    public void A_limit_that_is_lowered_at_run_time_applies_to_the_next_handshake()
+    {
+        using ConnectionLimiter.Ticket first = Begin("10.0.0.2");
+        _maxHandshakes = 1;
+        using ConnectionLimiter.Ticket second = Begin("10.0.0.2");
+        Assert.True(first.HandshakeCanceled.IsCancellationRequested);
+    }
 
     [Fact]
     public void A_flood_of_handshakes_displaces_only_itself_and_does_not_flood_the_log()

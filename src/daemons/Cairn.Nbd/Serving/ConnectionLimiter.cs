@@ -9,7 +9,7 @@ namespace Cairn.Nbd.Serving;
 /// only displaces itself. An established connection is never closed, because its guest would get I/O errors. Instead, a client may have at
 /// most as many as it leaves free, and further ones wait at the end of their handshake. Thread-safe.
 /// </summary>
-internal sealed class ConnectionLimiter(int maxConnections, int maxHandshakes, TimeProvider time, ILogger logger)
+internal sealed class ConnectionLimiter(Func<int> maxConnections, Func<int> maxHandshakes, TimeProvider time, ILogger logger)
 {
     /// <summary>The time until a peer must have authenticated. A TLS handshake takes milliseconds.</summary>
     public static readonly TimeSpan AuthenticationTimeout = TimeSpan.FromSeconds(30);
@@ -32,14 +32,14 @@ internal sealed class ConnectionLimiter(int maxConnections, int maxHandshakes, T
         lock (_lock)
         {
             _handshakes.Add(ticket);
-            if (_handshakes.Count > maxHandshakes)
+            if (_handshakes.Count > maxHandshakes())
             {
                 victim = _handshakes.GroupBy(static t => t.Client).MaxBy(static tickets => tickets.Count())!.First();
                 _handshakes.Remove(victim);
             }
         }
 
-        victim?.LogRejection($"the limit of {maxHandshakes} concurrent handshakes has been reached");
+        victim?.LogRejection($"the limit of {maxHandshakes()} concurrent handshakes has been reached");
         victim?.Cancel();
         return ticket;
     }
@@ -73,7 +73,7 @@ internal sealed class ConnectionLimiter(int maxConnections, int maxHandshakes, T
     private bool TryAdmit(Ticket ticket)
     {
         ClientUsage usage = _clients.GetValueOrDefault(ticket.Client) ?? new ClientUsage();
-        if (usage.Connections >= maxConnections - _connections)
+        if (usage.Connections >= maxConnections() - _connections)
         {
             return false;
         }

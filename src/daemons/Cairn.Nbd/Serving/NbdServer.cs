@@ -26,7 +26,10 @@ internal sealed class NbdServer(
 
     /// <summary>Each connection has buffers of up to 200 KiB, in addition to its requests.</summary>
     private readonly ConnectionLimiter _limiter = new(
-        maxConnections: Math.Min(2048, OpenFileLimit.Max / 4), maxHandshakes: Math.Min(1024, OpenFileLimit.Max / 8), identity.Time, logger);
+        maxConnections: static () => Math.Min(2048, OpenFileLimit.Max / 4),
+        maxHandshakes: static () => Math.Min(1024, OpenFileLimit.Max / 8),
+        identity.Time,
+        logger);
 
     private readonly Lock _lock = new();
     private readonly HashSet<Task> _connections = [];
