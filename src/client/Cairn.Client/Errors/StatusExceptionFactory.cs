@@ -18,7 +18,7 @@ internal static class StatusExceptionFactory
             OpStatus.VersionMismatch => new ConditionFailedException($"version assertion failed on {subject}{detail}", (CairnStatus)status),
             OpStatus.TooLarge => new CairnException(status, $"size limit exceeded for {subject}{detail}"),
             OpStatus.NameTooLong => new CairnException(status, $"the name of {subject} is too long{detail}"),
-            OpStatus.NoSpace => new NoSpaceException($"no space for {subject}: the cluster or an OSD is full{detail}", (CairnStatus)status),
+            OpStatus.NoSpace => new NoSpaceException($"no space for {subject}{detail}", (CairnStatus)status),
             OpStatus.QuotaExceeded => new NoSpaceException(
                 $"pool quota exceeded for {subject}{detail}", (CairnStatus)status),
             OpStatus.IoError => new CairnException(status, $"no readable replica of {subject}{detail}"),
