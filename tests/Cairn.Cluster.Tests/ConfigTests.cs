@@ -18,6 +18,8 @@ public sealed class ConfigTests
 
         ProcessResult tooLow = await cluster.TryCairnAsync("config", "set", "osd", "osd_max_write_size", "1MiB");
         ErrorAssert.Printed(ErrorCode.OptionInvalid, tooLow.Error, "32MiB");
+        ProcessResult secret = await cluster.TryCairnAsync("config", "set", "osd", "osd_trace_endpoint", "http://me:hush@127.0.0.1:9/");
+        ErrorAssert.Printed(ErrorCode.OptionInvalid, secret.Error, "password");
         await cluster.CairnAsync("config", "set", "osd", "osd_max_write_size", "32MiB");
         await cluster.CairnAsync("config", "set", "osd", "osd_mclock_scheduler_background_recovery_lim", "0.5");
         await cluster.CairnAsync("config", "set", "global", "log_level", "debug");

@@ -155,6 +155,14 @@ internal sealed class CommandRpcHandler(
                 + "set it in the configuration file on each host");
         }
 
+        if (option.Kind == OptionKind.Url && Uri.TryCreate(set.Value, UriKind.Absolute, out Uri? url) && url.UserInfo.Length > 0)
+        {
+            return (
+                ErrorCode.OptionInvalid,
+                $"{option.Name} must not contain a user name or password: they would not be sent to the server, "
+                + "and the central configuration appears in logs");
+        }
+
         try
         {
             OptionValueParser.Validate(option, set.Value);
