@@ -12,6 +12,7 @@ public sealed class ExportManagerTests : IAsyncLifetime
     private const int Size = 128 << 10;
 
     private readonly VolumeTestContext _world = new();
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("cairn-");
     private ExportManager _exports = null!;
 
     private VolumePool Pool => _world.Pool;
@@ -25,7 +26,11 @@ public sealed class ExportManagerTests : IAsyncLifetime
         _exports = StartServer();
     }
 
-    public ValueTask DisposeAsync() => _world.DisposeAsync();
+    public ValueTask DisposeAsync()
+    {
+        _directory.Delete(recursive: true);
+        return _world.DisposeAsync();
+    }
 
     [Fact]
     public async Task A_new_client_sees_a_restore_although_an_idle_one_has_the_volume_open()
@@ -64,23 +69,36 @@ public sealed class ExportManagerTests : IAsyncLifetime
     [Fact]
     public async Task An_absent_writer_can_still_resume_after_a_reader_has_closed_the_volume()
     {
-        DirectoryInfo directory = Directory.CreateTempSubdirectory("cairn-");
-        try
-        {
-            ReconnectRegistry registry =
-                _exports.WriterAdmissionPolicy.OpenRegistry(Path.Combine(directory.FullName, "socket"), NullLogger.Instance);
-            (Export writer, Export reader) = (await OpenAsync("data/v"), await OpenAsync("data/v"));
-            ExportBinding binding = writer.Bind(ClientProcess.Identify(Environment.ProcessId)!.Value, "data/v");
-            registry.Add(binding with { Role = ClientRole.Writer });
-            await writer.Volume.AcquireLockAsync().WaitAsync(Hang.Limit);
-            await _exports.CloseAsync(writer, mayReconnect: true);
-            await _exports.CloseAsync(reader);
-            Assert.Contains("here", (await OpenAsync("data/v")).Volume.View.Objects.GetLock().ResumableEndpoints);
-        }
-        finally
-        {
-            directory.Delete(recursive: true);
-        }
+        (Export writer, Export reader) = (await OpenAsync("data/v"), await OpenAsync("data/v"));
+        await RecordWriterAsync(writer, "data/v");
+        await _exports.CloseAsync(writer, mayReconnect: true);
+        await _exports.CloseAsync(reader);
+        Assert.Contains("here", (await OpenAsync("data/v")).Volume.View.Objects.GetLock().ResumableEndpoints);
+    }
+
+    [Theory]
+    [InlineData("data/v", false)]
+    [InlineData("data/v", true)]
+    [InlineData("data/v:shared", false)]
+    [InlineData("data/v:shared", true)]
+    public async Task The_next_server_reclaims_the_lock_for_an_idle_writer_unless_it_was_broken(string name, bool isBroken)
+    {
+        Export writer = await OpenAsync(name);
+        await RecordWriterAsync(writer, name);
+        await _exports.CloseAsync(writer, mayReconnect: true);
+        await (isBroken ? Pool.BreakLockAsync("v") : Task.CompletedTask);
+
+        _exports = StartServer();
+        ReconnectRegistry registry = OpenRegistry();
+        using CancellationTokenSource stopping = new();
+        IdleClientProxy proxy = new(_exports, registry, registry.Inherited[0], TimeProvider.System);
+        Task running = proxy.RunAsync(stopping.Token);
+        await proxy.Ready.WaitAsync(Hang.Limit);
+        Assert.Equal(
+            isBroken ? (ClientRole.Displaced, 0) : (ClientRole.Writer, 1),
+            (registry.Inherited[0].Role, Pool.GetLockOwners(writer.Volume.Info).Count));
+        await stopping.CancelAsync();
+        await running.WaitAsync(Hang.Limit);
     }
 
     [Fact]
@@ -259,6 +277,15 @@ public sealed class ExportManagerTests : IAsyncLifetime
 
     private Task<Export> OpenAsync(string name, ClientPermissions? caller = null, bool isNewClient = true) =>
         _exports.OpenAsync(name, caller, () => isNewClient, null, default).WaitAsync(Hang.Limit);
+
+    private ReconnectRegistry OpenRegistry() =>
+        _exports.WriterAdmissionPolicy.OpenRegistry(Path.Combine(_directory.FullName, "socket"), NullLogger.Instance);
+
+    private Task RecordWriterAsync(Export export, string name)
+    {
+        OpenRegistry().Add(export.Bind(ClientProcess.Identify(Environment.ProcessId)!.Value, name) with { Role = ClientRole.Writer });
+        return export.Volume.AcquireLockAsync().WaitAsync(Hang.Limit);
+    }
 
     private async Task<ExportBinding> ConnectAsync(string name) => (await OpenAsync(name)).Bind(default, name);
 

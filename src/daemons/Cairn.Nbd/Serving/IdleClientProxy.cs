@@ -63,7 +63,7 @@ internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry r
         VolumeClient client = exports.WriterAdmissionPolicy.Register(
             export.Volume, () => binding.Process.StartTime, PeerName.OfProcess(binding.Process.Id));
         (client.Record, client.IsProxy) = ((registry, binding), true);
-        if (binding.Role == ClientRole.Writer && export.Volume is { IsShared: false, IsReadOnly: false })
+        if (binding.Role == ClientRole.Writer && !export.Volume.IsReadOnly)
         {
             await exports.WriterAdmissionPolicy.AdmitAsync(client).WaitAsync(stopping)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

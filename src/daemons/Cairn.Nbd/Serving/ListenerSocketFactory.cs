@@ -1,5 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Security.Cryptography;
+using System.Text;
 using Cairn.Configuration;
 using Cairn.Linux;
 
@@ -10,6 +12,7 @@ internal static class ListenerSocketFactory
 {
     private const int FirstDescriptor = 3;
     private const int Backlog = 1024;
+    private const int MaxAddressLength = 108; // That of sun_path. The monitors limit the length of an endpoint ID.
     private const string MachineIdPath = "/etc/machine-id";
     private const string NetworkPath = "/proc/self/ns/net";
 
@@ -45,6 +48,7 @@ internal static class ListenerSocketFactory
         // Each network namespace has its own loopback interface.
         string? network = address is IPEndPoint ? new FileInfo(NetworkPath).LinkTarget : "";
         string name = address is null or IPEndPoint ? $"{address}" : Path.GetFullPath($"{address}");
+        name = name.Length <= MaxAddressLength ? name : Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(name)));
         return $"{Environment.MachineName} {machine} {network} {name}";
     }
 

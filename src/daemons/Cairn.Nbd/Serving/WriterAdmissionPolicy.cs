@@ -34,15 +34,14 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     private readonly HashSet<((long, string) Volume, TimeSpan Start)> _stale = [];
 
     /// <summary>Whether the lock's state shows that another writer may have intervened since a client of an endpoint last wrote.</summary>
-    public static bool IsStale(ClientRole role, bool isShared, string endpoint, NamespaceLock state) => role switch
+    public static bool IsStale(ClientRole role, string endpoint, NamespaceLock state) => role switch
     {
         ClientRole.Reader => false,
         ClientRole.Displaced => true,
         _ when state.TakenOverEndpoints.Contains(endpoint) => true,
 
         // The absence of a takeover is not enough for a known writer, because breaking a lock erases that record.
-        _ => role == ClientRole.Writer && !isShared
-            && !state.Owners.Any(o => o.Endpoint == endpoint) && !state.ResumableEndpoints.Contains(endpoint),
+        _ => role == ClientRole.Writer && !state.Owners.Any(o => o.Endpoint == endpoint) && !state.ResumableEndpoints.Contains(endpoint),
     };
 
     /// <summary>Loads the record of the clients of a Unix socket, and takes them into account from now on.</summary>
@@ -127,7 +126,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
 
     /// <summary>Call this before a new writer acquires the lock, which erases what the monitors know about its former writers.</summary>
     public void DisplaceStaleClients(Volume volume, NamespaceLock state) =>
-        Displace(volume, b => IsStale(b.Role, b.IsShared, endpointId, state));
+        Displace(volume, b => IsStale(b.Role, endpointId, state));
 
     /// <summary>Call this before a new writer's first write.</summary>
     public void DisplaceAbsentWriters(Volume volume) => Displace(volume, b => IsAbsentWriter(b) && !(b.IsShared && volume.IsShared));
@@ -176,8 +175,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         }
 
         ClientRole role = client.Role;
-        if (!IsStale(role, client.Volume.IsShared, endpointId, state)
-            || (role == ClientRole.Unknown && client.StartTime > ClientProcess.OwnStartTime))
+        if (!IsStale(role, endpointId, state) || (role == ClientRole.Unknown && client.StartTime > ClientProcess.OwnStartTime))
         {
             DisplaceStaleClients(client.Volume, state);
             return null;
