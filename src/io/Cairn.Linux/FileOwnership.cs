@@ -7,6 +7,8 @@ public static class FileOwnership
 {
     private const int AtCurrentDirectory = -100;
     private const uint UserAndGroup = 0x8 | 0x10;
+    private const int MaxXattrBytes = 64 << 10;
+    private const string AclXattr = "system.posix_acl_access";
 
     private const UnixFileMode MostPermissiveMode = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead;
 
@@ -20,8 +22,8 @@ public static class FileOwnership
     }
 
     /// <summary>
-    /// Gives an open file the owner, group and permissions of the file that it will replace, as far as this process may. If the group
-    /// cannot be kept, the new group gets no permissions.
+    /// Gives an open file the owner, group, mode and ACL of the file that it will replace, as far as this process may. If the group or
+    /// the ACL cannot be kept, the group gets no permissions.
     /// </summary>
     public static void Inherit(string from, SafeFileHandle to)
     {
@@ -29,6 +31,12 @@ public static class FileOwnership
         if (Libc.statx(AtCurrentDirectory, from, 0, UserAndGroup | Mode, out FileStatus stat) == 0)
         {
             bool keepsGroup = Libc.fchown(to, stat.User, stat.Group) == 0 || Libc.fchown(to, Unchanged, stat.Group) == 0;
+            byte[] acl = new byte[MaxXattrBytes];
+            if (keepsGroup && Libc.getxattr(from, AclXattr, acl, acl.Length) is > 0 and var length)
+            {
+                keepsGroup = Libc.fsetxattr(to, AclXattr, acl, length, flags: 0) == 0; // With an ACL, the group bits are only its mask.
+            }
+
             _ = Libc.fchmod(to, stat.Mode & Permissions & ~(keepsGroup ? 0 : GroupPermissions)); // Not every file system has modes.
         }
     }

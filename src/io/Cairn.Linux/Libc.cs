@@ -60,6 +60,12 @@ public static unsafe partial class Libc
     [LibraryImport("libc", SetLastError = true)]
     public static partial int fchmod(SafeHandle file, uint mode);
 
+    [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial nint getxattr(string path, string name, Span<byte> value, nint size);
+
+    [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int fsetxattr(SafeHandle file, string name, ReadOnlySpan<byte> value, nint size, int flags);
+
     /// <param name="limits">The soft and the hard limit.</param>
     [LibraryImport("libc")]
     public static partial int getrlimit(int resource, Span<ulong> limits);

@@ -1,4 +1,5 @@
 using Cairn.Cli.Volumes;
+using Cairn.Linux;
 
 namespace Cairn.Cli.Tests.Volumes;
 
@@ -49,6 +50,28 @@ public sealed class ExportFileStreamTests : IDisposable
         }
 
         Assert.Equal(Everyone, File.GetUnixFileMode(path));
+    }
+
+    /// <summary>Without its ACL, the file's group would get the permissions of the ACL's mask.</summary>
+    [Fact]
+    public void A_file_that_is_replaced_keeps_its_ACL()
+    {
+        const string Name = "system.posix_acl_access";
+        byte[] acl = Convert.FromHexString( // user::rw-, user:777:rw-, group::---, mask::rw-, other::---
+            "02000000" + "01000600FFFFFFFF" + "0200060009030000" + "04000000FFFFFFFF" + "10000600FFFFFFFF" + "20000000FFFFFFFF");
+        string path = _directory.Write("backup", "last night");
+        using (FileStream file = File.OpenRead(path))
+        {
+            _ = Libc.fsetxattr(file.SafeFileHandle, Name, acl, acl.Length, flags: 0); // Not every file system supports ACLs.
+        }
+
+        nint length = Libc.getxattr(path, Name, acl, acl.Length);
+        using (ExportFileStream output = ExportFileStream.Open(path, size: 0))
+        {
+            output.Commit();
+        }
+
+        Assert.Equal(length, Libc.getxattr(path, Name, acl, acl.Length));
     }
 
     [Fact]
