@@ -44,6 +44,28 @@ public sealed class VolumeTests
     });
 
     [Fact]
+    public void Added_space_is_usable_at_once_in_the_same_client_and_after_a_refresh_in_another() => Simulate(async world =>
+    {
+        await using Volume own = await world.CreateAsync(ObjectSize);
+        await using Volume other = await (await world.AddHostAsync("other")).Pool.OpenAsync("v", readOnly: true);
+        await world.Pool.ResizeAsync("v", 2 * ObjectSize);
+        await WriteAsync(own, ObjectSize, 1);
+        await other.RefreshAsync();
+        Assert.Equal(1, (await ReadAllAsync(other))[ObjectSize]);
+    });
+
+    [Fact]
+    public void A_range_that_extends_to_the_largest_length_ends_with_the_volume() => Simulate(async world =>
+    {
+        await world.CreateWithSnapshotAsync(objects: 1);
+        await using Volume volume = await world.Pool.OpenAsync("v");
+        long since = (await world.Pool.Snapshots.GetAsync("v", "s")).Id;
+        VolumeExtent expected = new(Block, ObjectSize - Block, IsData: true);
+        Assert.Equal(expected, Assert.Single(await volume.MapAsync(Block, long.MaxValue).ToListAsync()));
+        Assert.Equal(expected, Assert.Single(await volume.MapChangesAsync(since, Block, long.MaxValue).ToListAsync()));
+    });
+
+    [Fact]
     public void Ranges_that_were_never_written_need_no_OSD_operations() => Simulate(async world =>
     {
         await using Volume volume = await world.CreateAsync(1L << 40, objectSize: 4 << 20);

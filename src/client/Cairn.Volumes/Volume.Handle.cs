@@ -85,7 +85,8 @@ public sealed partial class Volume
 
     /// <summary>Checks the handle with the monitors now, and applies any change, such as a new size.</summary>
     /// <exception cref="VolumeException">The handle is invalid, or the monitors cannot be reached.</exception>
-    internal Task RefreshAsync() => Handle?.RefreshAsync() ?? Task.CompletedTask;
+    public Task RefreshAsync(CancellationToken cancellationToken = default) =>
+        Handle?.RefreshAsync().WaitAsync(cancellationToken) ?? Task.CompletedTask;
 
     /// <summary>Runs a read until it succeeds, with the current view each time.</summary>
     internal async Task<T> QueryAsync<T>(Func<ReadView, Task<T>> query)
@@ -139,7 +140,7 @@ public sealed partial class Volume
         {
             if (ReferenceEquals(view, _view) || error is not FencedException)
             {
-                await _retryPolicy.RunAsync(RefreshAsync).NoContext();
+                await _retryPolicy.RunAsync(() => RefreshAsync()).NoContext();
             }
         }
         finally

@@ -131,7 +131,7 @@ public sealed partial class Volume : IAsyncDisposable
         Extents.GetExtentsAsync(offset, length, cancellationToken);
 
     /// <summary>
-    /// Lists the extents in a range that may have changed since a snapshot, in order and with 4 KiB granularity. Its cost depends only
+    /// Lists the extents in a range that may have changed since a snapshot, in order and exact to at least 4 KiB. Its cost depends only
     /// on the amount of change. Concurrent writes may or may not be reflected.
     /// </summary>
     /// <param name="since">The snapshot ID (<see cref="VolumeSnapshot.Id"/>), or null to list all data in the volume.</param>
@@ -151,9 +151,7 @@ public sealed partial class Volume : IAsyncDisposable
     /// <inheritdoc cref="ExclusiveLock.AcquireAsync(Func{NamespaceLock, string})"/>
     internal Task AcquireLockAsync(Func<NamespaceLock, string?>? getRefusalReason = null) => _exclusiveLock.AcquireAsync(getRefusalReason);
 
-    /// <summary>
-    /// Opens a seekable stream positioned at the start of the volume. The stream cannot grow. Closing it leaves the volume open.
-    /// </summary>
+    /// <summary>Opens a seekable stream at the start of the volume. It cannot grow, and closing it leaves the volume open.</summary>
     public Stream OpenStream() => new VolumeStream(this);
 
     /// <summary>Waits for in-flight writes and releases the exclusive lock.</summary>

@@ -85,7 +85,7 @@ public sealed class VolumePool
     /// <summary>
     /// Opens a volume for writing concurrently with other processes that open it this way, as a cluster file system does. They see each
     /// other's writes immediately and must coordinate their writes themselves. The first write takes over the lock from an exclusive owner,
-    /// and an exclusive writer takes it over from all shared writers.
+    /// and an exclusive writer takes it over from all shared writers. A clone must be flattened first.
     /// </summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task<Volume> OpenSharedAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
@@ -121,7 +121,10 @@ public sealed class VolumePool
         return ChangeAsync(volume, new() { Update = update }, cancellationToken);
     }
 
-    /// <summary>Resizes a volume. Processes that have it open can use the added space immediately.</summary>
+    /// <summary>
+    /// Resizes a volume. This client's open handles can use the added space immediately. Other clients see it within a few seconds, or
+    /// after <see cref="Volume.RefreshAsync"/>.
+    /// </summary>
     /// <param name="volume">The volume.</param>
     /// <param name="size">The new size in bytes, rounded up to a multiple of 4 KiB.</param>
     /// <param name="allowShrink">Whether the volume may shrink, which discards the data beyond the new end.</param>
@@ -145,9 +148,13 @@ public sealed class VolumePool
             }
         }
 
-        return shrinks && current.Size >= size
-            ? current
-            : await ChangeAsync(current, new() { Update = new VolumeUpdate { Size = (ulong)size } }, cancellationToken).NoContext();
+        if (!shrinks || current.Size < size)
+        {
+            current = await ChangeAsync(current, new() { Update = new VolumeUpdate { Size = (ulong)size } }, cancellationToken).NoContext();
+            await Catalog.RefreshHandlesAsync(current).WaitAsync(cancellationToken).NoContext();
+        }
+
+        return current;
     }
 
     /// <summary>

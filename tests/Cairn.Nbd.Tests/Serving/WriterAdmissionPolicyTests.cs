@@ -158,7 +158,7 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
         await using Volume old = await world.CreateAsync(1 << 20);
         await policy.AdmitAsync(policy.Register(old, static () => New)).WaitAsync(Limit);
         await world.Pool.ResizeAsync("v", 1 << 19, allowShrink: true, force: true).WaitAsync(Limit);
-        await Assert.ThrowsAsync<VolumeException>(old.RefreshAsync);
+        await Assert.ThrowsAsync<VolumeException>(() => old.RefreshAsync());
 
         await using Volume volume = await world.Pool.OpenAsync("v").WaitAsync(Limit);
         await policy.AdmitAsync(policy.Register(volume, static () => New)).WaitAsync(Limit);

@@ -139,6 +139,18 @@ internal sealed class CatalogClient
         return isComplete;
     }
 
+    /// <summary>Applies a change of a volume to this client's handles now, instead of at the next heartbeat.</summary>
+    public Task RefreshHandlesAsync(VolumeInfo volume)
+    {
+        OpenHandle[] handles;
+        lock (_lock)
+        {
+            handles = [.. _handles.Values.OfType<OpenHandle>().Where(h => (h.Description.Pool, h.Record.Id) == (volume.PoolId, volume.Id))];
+        }
+
+        return handles.Length == 0 ? Task.CompletedTask : CheckAsync(handles, confirm: true);
+    }
+
     private async Task<VolumeReply> SendWithRetryAsync(VolumeCommand command, CancellationToken cancellationToken)
     {
         command.Client = new VolumeClientInfo { Id = Client.Id, Host = Client.HostName, Process = ProcessName };

@@ -26,7 +26,7 @@ internal sealed class ExtentMapper(Volume volume)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
         ArgumentOutOfRangeException.ThrowIfNegative(length);
-        long end = Math.Min(offset + length, volume.Size);
+        long end = offset + Math.Min(length, volume.Size - offset);
         VolumeExtent last = new(offset, 0, false);
         (ParentLayer? Parent, long First, BitArray Exists) found = (null, 0, new BitArray(0));
         long[]? listed = (end - offset) >> _shift > ObjectBitmap.MaxProbedObjects

@@ -36,7 +36,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
             yield break;
         }
 
-        long end = Math.Min(offset + length, volume.Size);
+        long end = offset + Math.Min(length, volume.Size - offset);
         VolumeExtent last = default;
         (Volume earlier, long[] changed) = await ListChangedObjectsAsync(from, cancellationToken).NoContext();
         foreach (long[] batch in changed.Where(n => (n + 1) << _shift > offset && n << _shift < end).Chunk(ExtentMapper.MapBatchSize))

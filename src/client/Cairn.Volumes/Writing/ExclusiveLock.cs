@@ -245,7 +245,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
         try
         {
             await retryPolicy.RunAsync(() => SubmitAcquireAsync(getRefusalReason)).NoContext();
-            await retryPolicy.RunAsync(volume.RefreshAsync).NoContext(); // The previous owner may have flattened or resized the volume.
+            await retryPolicy.RunAsync(() => volume.RefreshAsync()).NoContext(); // The previous owner may have flattened or resized it.
 
             // This query is also the barrier, after which every PG rejects the previous owner.
             BitArray exist = await QueryChunkAsync(_isShared ? long.MaxValue : first - (first % ObjectBitmap.ChunkObjects)).NoContext();
