@@ -9,6 +9,19 @@ public sealed class AuthTests
     private static readonly Command NoOut = new() { ChangeFlags = new ChangeFlags { Set = { "noout" } } };
 
     [Fact]
+    public async Task A_client_does_not_get_the_result_of_another_client_with_the_same_command_ID()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(1);
+        string leader = await quorum.WaitForLeaderAsync();
+        await quorum.SubmitAsync(new Command { AuthAdd = new AuthAdd { Entity = "client.ops", Caps = new() { Mon = "allow rw" } } });
+        Command first = TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid()));
+        Command second = new(TestQuorum.CreateOsd(Guid.NewGuid())) { Id = first.Id };
+
+        Assert.Equal(0, (await quorum.SubmitAsync(first)).Osd);
+        Assert.Equal(1, (await quorum.GetClient(leader, "client.ops").SubmitCommandAsync(second)).Osd);
+    }
+
+    [Fact]
     public async Task Capability_changes_take_effect_immediately_on_every_monitor()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Options;
@@ -13,6 +15,7 @@ using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Wire;
 using Cairn.Monitor.Volumes;
 using Cairn.Security;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Monitor.Service;
@@ -43,6 +46,7 @@ internal sealed class CommandRpcHandler(
 
         // The first leader creates the cluster immediately. An earlier caller waits for that.
         await feed.WaitForEpochAsync(new Epoch(1), cancellationToken);
+        command = new Command(command) { Id = GetScopedId(feed.State, caller, command.Id) };
         Sender sender = new() { Entity = caller.ToString(), Address = address };
         if (command.Volume is not null)
         {
@@ -99,6 +103,18 @@ internal sealed class CommandRpcHandler(
         }
 
         return result.ToWire();
+    }
+
+    /// <summary>
+    /// Returns the ID under which a command is logged. A caller chooses its own IDs, so they are made unique to it. Otherwise it could
+    /// obtain another caller's result, or create a volume with another volume's ID.
+    /// </summary>
+    private static ByteString GetScopedId(MonitorState state, EntityName caller, ByteString id)
+    {
+        // A monitor's command may be retried through another monitor. A leader of an older release logs the ID unchanged.
+        bool isKept = caller.Type == EntityType.Monitor || id.Length != 16 || state.ActiveFeatureLevel < FeatureGates.VolumeCatalog
+            || state.Commands.Find(WireGuid.Read(id)) is { Volume: null };
+        return isKept ? id : ByteString.CopyFrom(SHA256.HashData([.. id.Span, .. Encoding.UTF8.GetBytes($"{caller}")]), 0, id.Length);
     }
 
     private static void RecordCaller(Command command, EntityName caller)
