@@ -104,7 +104,7 @@ internal sealed class VolumeTestContext : IAsyncDisposable
                 sink.OnMap(_monitors.Map);
             }
 
-            return command.Volume is null ? result : VolumeService.Complete(_monitors.State, command.Volume, result);
+            return command.Volume is null ? result : VolumeService.Complete(_monitors.State, "", command.Volume, result);
         }
     }
 

@@ -232,6 +232,58 @@ public sealed class VolumeCatalogTests
     }
 
     [Fact]
+    public void Additional_writers_count_against_the_space_that_a_pool_has_for_locks()
+    {
+        Ok(_world.Acquire(_world["v"].Key, Guest, Ok(_world.Open("v", Guest)).OpenedVersion));
+        OsdMap map = _world.World.Map;
+        var filler = Enumerable.Range(0, 21).Select(static i => new NamespaceId(Vms, $"{i}")).Select(static id => KeyValuePair.Create(
+            id, new NamespaceState(id) { PreviousServers = [new(new string('x', 256 << 10), false, false)] }));
+        _world.World.State = _world.World.State with { Map = map with { Namespaces = map.Namespaces.AddRange(filler) } };
+        ChangeResult Acquire(string host, bool joins)
+        {
+            Command acquire = TakeoverProtocol.CreateAcquireCommand(
+                _world["v"].Key.Namespace, _world.World.Map.Epoch, Guest.Entity, 3, host, joins, "", joins);
+            return _world.World.Command(acquire);
+        }
+
+        ResultAssert.Is(ErrorCode.LimitExceeded, Acquire("host3", joins: true));
+        ResultAssert.Is(ErrorCode.InvalidArgument, Acquire("a\nb", joins: false));
+        Ok(Acquire("h3", joins: false));
+    }
+
+    [Fact]
+    public void A_full_catalog_refuses_only_what_makes_it_larger()
+    {
+        VolumeUpdate SetLabel(string value) => new() { Labels = { new Maps.Wire.Option { Name = "a", Value = value } } };
+        Ok(_world.Update("v", SetLabel("x")));
+        MonitorSnapshot state = MonitorSnapshot.Parser.ParseFrom(MonitorStateCodec.Encode(_world.World.State));
+        string large = new('x', 1 << 20);
+        state.Volumes.AddRange(Enumerable.Range(0, 64).Select(
+            i => new VolumeState { Pool = Vms, Record = new() { Id = $"{i}", Name = $"{i}", Labels = { SetLabel(large).Labels } } }));
+        _world.World.State = MonitorStateCodec.Decode(state.ToByteArray());
+
+        ResultAssert.Is(ErrorCode.LimitExceeded, _world.Create("w"));
+        ResultAssert.Is(ErrorCode.LimitExceeded, _world.Update("v", SetLabel("xx")));
+        ResultAssert.Is(ErrorCode.LimitExceeded, _world.Snapshot("v", "s"));
+        VolumeCommand describe = new() { Describe = new(), Volumes = { Enumerable.Repeat(GetTarget("0"), 100) } };
+        ResultAssert.Is(ErrorCode.LimitExceeded, _world.Run(describe));
+        ErrorAssert.Mentions(_world.GetHealth("POOL_NEAR_MAP_LIMIT"), "volume records");
+        Ok(_world.Update("v", SetLabel("")));
+        Ok(_world.Open("v"));
+        Ok(_world.Create("gold/w"));
+    }
+
+    [Fact]
+    public void The_cached_result_of_a_command_does_not_reveal_the_targets_of_another()
+    {
+        VolumeTarget target = new() { Pool = Vms, Id = _world["v"].Record.Id };
+        VolumeCommand replayed = new() { SnapshotCommit = new(), Volumes = { target } };
+        CommandResult cached = _world.Create("gold/own").ToWire();
+        Assert.Single(VolumeService.Complete(_world.World.State, Guest.Entity, replayed, cached).Volume.Volumes);
+        Assert.Empty(VolumeService.Complete(_world.World.State, "client.other", replayed, cached).Volume.Volumes);
+    }
+
+    [Fact]
     public void Monitors_that_lack_the_map_of_a_client_refuse_its_commands()
     {
         MonitorState backup = _world.World.State;

@@ -37,7 +37,7 @@ public sealed partial class SimMonitor
         }
         else if (!VolumeService.IsQuery(volume))
         {
-            Submit(command, result => reply(VolumeService.Complete(_state, volume, result.ToWire())), sender);
+            Submit(command, result => reply(VolumeService.Complete(_state, sender.Entity, volume, result.ToWire())), sender);
         }
         else if (HasLeader)
         {

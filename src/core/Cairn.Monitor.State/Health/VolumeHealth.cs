@@ -56,16 +56,18 @@ internal static class VolumeHealth
         IEnumerable<(long Pool, string What, double Ratio)> usage = input.Map.Namespaces.Values
             .AggregateBy(static n => n.Id.Pool, 0.0, static (sum, n) => sum + n.GetEncodedSize())
             .Select(static p => (p.Key, "locks", p.Value / MapBudget.MaxLockBytes))
-            .Concat(snapshots.Select(static p => (p.Key, "snapshots", (double)p.Value / MapBudget.MaxSnapshotBytes)));
+            .Concat(snapshots.Select(static p => (p.Key, "snapshots", (double)p.Value / MapBudget.MaxSnapshotBytes)))
+            .Concat(view.Catalog.Pools.Select(
+                static p => (p.Key, "volume records", (double)p.Value.Bytes / VolumeCommandHandler.MaxCatalogBytes)));
         checks.AddIfAny(
             "POOL_NEAR_MAP_LIMIT",
             HealthSeverity.HealthWarn,
             [
                 .. usage.Where(static u => u.Ratio >= WarningRatio).Select(u =>
-                    $"the {u.What} of pool '{view.GetPoolName(u.Pool)}' use {(int)(u.Ratio * 100)}% of the space allowed for them "
-                        + "in the cluster map; remove volumes or snapshots, or use another pool"),
+                    $"the {u.What} of pool '{view.GetPoolName(u.Pool)}' use {(int)(u.Ratio * 100)}% of the space allowed for them; "
+                        + "remove volumes or snapshots, or use another pool"),
             ],
-            static count => $"{count} per-pool limit(s) on cluster map space have almost been reached");
+            static count => $"{count} per-pool limit(s) on metadata have almost been reached");
     }
 
     private static bool IsInterrupted(CatalogVolume volume) =>

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.Namespaces;
 
 namespace Cairn.Monitor.State.Namespaces;
 
@@ -19,8 +20,11 @@ internal static class MapBudget
 
     private const int ScheduleBytes = 64;
 
-    public static long GetLockBytes(OsdMap map, long pool) =>
-        map.Namespaces.Values.Where(n => n.Id.Pool == pool).Sum(static n => (long)n.GetEncodedSize());
+    /// <summary>A lock that is already held has a reserve, so that a guest can still migrate in a pool that is at its limit.</summary>
+    public static bool AllowsLockChange(OsdMap map, NamespaceState before, NamespaceState after) =>
+        map.Namespaces.Values.Where(n => n.Id.Pool == after.Id.Pool).Sum(static n => (long)n.GetEncodedSize())
+            < (before.Writers.IsEmpty ? MaxLockBytes : MaxLockBytes * 5 / 4)
+        || after.GetEncodedSize() <= before.GetEncodedSize();
 
     /// <summary>Returns the bytes of snapshots and schedules, by pool.</summary>
     public static Dictionary<long, long> GetSnapshotBytes(OsdMap map) => map.Snapshots

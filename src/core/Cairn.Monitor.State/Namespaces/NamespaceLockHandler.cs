@@ -47,10 +47,9 @@ internal static class NamespaceLockHandler
         }
 
         bool hasCatalog = draft.Volumes.Pools.ContainsKey(id.Pool);
-        if (hasCatalog && MapBudget.GetLockBytes(draft.Map, id.Pool) >= MapBudget.MaxLockBytes && state.Writers.IsEmpty)
+        if (hasCatalog && (command.Host + command.Endpoint).Any(char.IsControl))
         {
-            return ChangeResult.Refused(
-                ErrorCode.LimitExceeded, $"too many volumes in pool '{draft.Map.Pools[id.Pool].Name}' are locked for writing");
+            return ChangeResult.Invalid("the lock owner's host and endpoint names must be printable");
         }
 
         var writer = new NamespaceWriter(command.Entity, command.Incarnation, command.Host, draft.StampUnixMs, draft.NextEpoch)
@@ -72,7 +71,14 @@ internal static class NamespaceLockHandler
             ? state.Writers.Aggregate(state, static (s, w) => s with { PreviousServers = PreviousServer.UpdateAfterRelease(s, w, false) })
                 .PreviousServers
             : PreviousServer.UpdateAfterAcquire(state, writer, others);
-        draft.SetNamespace(state with { Writers = others.Add(writer), PreviousServers = previous });
+        NamespaceState next = state with { Writers = others.Add(writer), PreviousServers = previous };
+        if (hasCatalog && !MapBudget.AllowsLockChange(draft.Map, state, next))
+        {
+            return ChangeResult.Refused(
+                ErrorCode.LimitExceeded, $"too many volumes in pool '{draft.Map.Pools[id.Pool].Name}' are locked for writing");
+        }
+
+        draft.SetNamespace(next);
         return ChangeResult.Ok($"{writer} acquired the lock on {NamespaceValidator.FormatName(draft.Map, id)}");
     }
 

@@ -18,7 +18,7 @@ internal static class SnapshotHandler
     public const int MaxNamespacesPerCommand = 1000;
     public const int MaxRemovalsPerCommand = 10_000;
 
-    /// <summary>The limit for all namespaces together. Every full map carries them, at about four bytes each.</summary>
+    /// <summary>The limit for all namespaces together, until each pool has its own <see cref="MapBudget"/>.</summary>
     private const int MaxSnapshots = 1_000_000;
 
     public static ChangeResult Create(Draft draft, SnapshotCreate command)
@@ -55,8 +55,9 @@ internal static class SnapshotHandler
             return null;
         }
 
-        Dictionary<long, long> used = featureLevel >= FeatureGates.VolumeCatalog ? MapBudget.GetSnapshotBytes(map) : [];
-        long total = map.Snapshots.Values.Sum(static s => (long)s.Count) + count;
+        bool hasBudgets = featureLevel >= FeatureGates.VolumeCatalog;
+        Dictionary<long, long> used = hasBudgets ? MapBudget.GetSnapshotBytes(map) : [];
+        long total = hasBudgets ? 0 : map.Snapshots.Values.Sum(static s => (long)s.Count) + count;
         bool isFull = pools.Any(p => used.GetValueOrDefault(p) >= MapBudget.MaxSnapshotBytes)
             || used.Values.Sum() >= MapBudget.MaxTotalSnapshotBytes;
         string? limit = total > MaxSnapshots ? $"the cluster would exceed the limit of {MaxSnapshots} snapshots"

@@ -15,6 +15,9 @@ internal static class VolumeCommandHandler
     /// <summary>The limit for one pool, including its trash. Each volume takes about 1 KiB of memory on every monitor.</summary>
     public const int MaxVolumes = 250_000;
 
+    /// <summary>The limit for <see cref="PoolCatalog.Bytes"/>. Without labels, a volume takes about 100 bytes, and a snapshot 20.</summary>
+    public const long MaxCatalogBytes = 64 << 20;
+
     public const int MaxTargets = 1000;
 
     /// <summary>A record has to fit into one omap operation, together with the entries that the completion of a job adds.</summary>
@@ -35,7 +38,7 @@ internal static class VolumeCommandHandler
         return CatalogEditor.Run(draft, entity, editor =>
         {
             VolumeRefusedException.ThrowIf(Validate(command));
-            return command.ActionCase switch
+            string message = command.ActionCase switch
             {
                 // The command's ID is random, and the same for each retry.
                 Action.Create => Create(editor, command, Convert.ToHexStringLower(envelope.Id.Span)),
@@ -55,6 +58,8 @@ internal static class VolumeCommandHandler
                 Action.MarkDiffBase => VolumeSnapshotHandler.MarkDiffBase(editor, command),
                 _ => throw new VolumeRefusedException(ErrorCode.UpgradeRequired, "this monitor's release does not support this command"),
             };
+            RequireCatalogCapacity(editor, command);
+            return message;
         });
     }
 
@@ -83,6 +88,22 @@ internal static class VolumeCommandHandler
         VolumeRefusedException.ThrowIf(
             view.GetPool(pool).Names.ContainsKey(name) ? $"volume '{name}' already exists in pool '{view.GetPoolName(pool)}'" : null,
             ErrorCode.VolumeExists);
+    }
+
+    /// <summary>Checks the result of a command that adds records. Those that free space, fence or complete a job always succeed.</summary>
+    private static void RequireCatalogCapacity(CatalogEditor editor, VolumeCommand command)
+    {
+        bool adds = command.ActionCase is Action.Create or Action.Update or Action.SnapshotCreate or Action.SnapshotCommit
+            || command.BeginJob?.Kind == VolumeJobKind.ImportDiff;
+        foreach (long pool in adds ? command.Volumes.Select(static t => t.Pool).Distinct() : [])
+        {
+            VolumeRefusedException.ThrowIf(
+                editor.Catalog.Pools.GetValueOrDefault(pool)?.Bytes is > MaxCatalogBytes and var bytes
+                && bytes > editor.Draft.Volumes.Pools[pool].Bytes
+                    ? $"the volume catalog of pool '{editor.GetPoolName(pool)}' is full; remove volumes, snapshots or labels"
+                    : null,
+                ErrorCode.LimitExceeded);
+        }
     }
 
     private static string Create(CatalogEditor editor, VolumeCommand command, string id)

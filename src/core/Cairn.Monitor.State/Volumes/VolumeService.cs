@@ -26,6 +26,7 @@ public sealed class VolumeService
     private const int PageBytes = 256 << 10;
 
     private const int MaxReasonLength = 300;
+    private const int MaxReplyBytes = 32 << 20;
 
     private readonly SortedDictionary<VolumeSession, (long SeenMs, Dictionary<VolumeKey, string> Waits)> _sessions = [];
     private long _lastTickMs = long.MinValue / 2;
@@ -47,20 +48,30 @@ public sealed class VolumeService
     }
 
     /// <summary>Adds the descriptions of its volumes to the result of a command. The log's result cache does not store them.</summary>
-    public static CommandResult Complete(MonitorState state, VolumeCommand command, CommandResult result)
+    public static CommandResult Complete(MonitorState state, string entity, VolumeCommand command, CommandResult result)
     {
-        if (result is { Status: CommandStatus.Ok, Volume: { } reply })
+        if (result is not { Status: CommandStatus.Ok, Volume: { } reply })
         {
-            CatalogView view = new(state.Map!, state.Volumes);
-            IEnumerable<VolumeKey> keys = command.SnapshotCommit is not null
-                ? command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id))
-                : [new VolumeKey(command.Volumes[0].Pool, reply.Id)];
-            result = result.Clone();
-            result.Volume.Volumes.AddRange(keys.Select(state.Volumes.Find).OfType<CatalogVolume>()
-                .Select(v => view.Describe(v, reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot)));
+            return result;
         }
 
-        return result;
+        // The result may be the cached one of another command with the same ID, so it does not prove access to these targets.
+        CatalogView view = new(state.Map!, state.Volumes, entity);
+        IEnumerable<VolumeKey> keys = command.SnapshotCommit is not null
+            ? command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id))
+            : command.Volumes.Take(1).Select(t => new VolumeKey(t.Pool, reply.Id));
+        result = result.Clone();
+        try
+        {
+            result.Volume.Volumes.AddRange(LimitReply(
+                keys.Select(state.Volumes.Find).OfType<CatalogVolume>().Where(v => view.Allows(VolumeAccess.Read, v.Pool, v.Record.Id))
+                    .Select(v => view.Describe(v, reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot))));
+            return result;
+        }
+        catch (VolumeRefusedException refused)
+        {
+            return refused.Result.ToWire();
+        }
     }
 
     public CommandResult Answer(MonitorState state, string entity, VolumeCommand command, long nowMs)
@@ -74,7 +85,7 @@ public sealed class VolumeService
                 Describe(view, view.Find(target, VolumeAccess.Read, "read this volume"), command.Describe.Snapshots);
             VolumeReply reply = command.Heartbeat is not null ? AnswerHeartbeat(view, command, nowMs)
                 : command.List is not null ? List(view, command.Volumes[0].Pool, command.List)
-                : new VolumeReply { Volumes = { command.Volumes.Select(DescribeTarget) } };
+                : new VolumeReply { Volumes = { LimitReply(command.Volumes.Select(DescribeTarget)) } };
             result = ChangeResult.Ok() with { Volume = reply };
         }
         catch (VolumeRefusedException refused)
@@ -130,6 +141,24 @@ public sealed class VolumeService
         }
 
         return changes;
+    }
+
+    /// <summary>Bounds the reply to a command for many volumes. Only the first can be opened by it, and so needs its ancestors.</summary>
+    private static IEnumerable<VolumeDescription> LimitReply(IEnumerable<VolumeDescription> descriptions)
+    {
+        long bytes = 0;
+        foreach (VolumeDescription description in descriptions)
+        {
+            VolumeRefusedException.ThrowIf(
+                bytes > MaxReplyBytes ? "the descriptions of these volumes are too large for one reply" : null, ErrorCode.LimitExceeded);
+            if (bytes > 0)
+            {
+                description.Ancestors.Clear();
+            }
+
+            bytes += description.CalculateSize();
+            yield return description;
+        }
     }
 
     private VolumeReply AnswerHeartbeat(CatalogView view, VolumeCommand command, long nowMs)

@@ -40,7 +40,7 @@ internal sealed class VolumeRpcHandler(RaftNode node, Proposer proposer, StateFe
         }
 
         ChangeResult result = await proposer.ProposeAsync(new Change { Command = envelope, Sender = sender }, cancellationToken);
-        CommandResult reply = VolumeService.Complete(feed.State, command, result.ToWire());
+        CommandResult reply = VolumeService.Complete(feed.State, sender.Entity, command, result.ToWire());
         if (result.Status == CommandStatus.Ok && command is { Open: null, Close: null, SnapshotCreate: null })
         {
             await directories.WaitUntilSavedAsync(command.Volumes.Select(static v => v.Pool), cancellationToken);
