@@ -85,8 +85,8 @@ public sealed class ExportManagerTests : IAsyncLifetime
     {
         Export writer = await OpenAsync(name);
         await RecordWriterAsync(writer, name);
-        await _exports.CloseAsync(writer, mayReconnect: true);
-        await (isBroken ? Pool.BreakLockAsync("v") : Task.CompletedTask);
+        await (isBroken ? Pool.BreakLockAsync("v") : _exports.CloseAsync(writer, mayReconnect: true));
+        await Pool.BreakLockAsync("v"); // On a volume that is not locked, this only erases the record of takeovers.
 
         _exports = StartServer();
         ReconnectRegistry registry = OpenRegistry();

@@ -238,6 +238,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     {
         if (!ReferenceEquals(catalog.LockOwners.GetOrAdd(Key, this), this))
         {
+            WasRefused = true;
             throw new VolumeException(
                 ErrorCode.VolumeInUse, "this process already has the volume open for writing; reuse that instance or close it first");
         }

@@ -67,7 +67,7 @@ internal static class VolumeLockHandler
             editor.DropHandles(volume, static h => h is { Lapsed: true, Endpoint.Length: > 0 });
             if (!state.IsEmpty)
             {
-                editor.SetLock(state with { PreviousServers = [] });
+                editor.SetLock(state with { PreviousServers = state.PreviousServers.RemoveAll(static s => s.IsTakenOver) });
             }
 
             return $"volume '{path}' is not locked; its former clients are now allowed to reconnect";
