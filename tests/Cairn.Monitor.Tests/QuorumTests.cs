@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
+using Google.Protobuf;
 using Grpc.Core;
 
 namespace Cairn.Monitor.Tests;
@@ -117,6 +118,20 @@ public sealed class QuorumTests
         Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
         Assert.Contains("quorum", failure.Status.Detail, StringComparison.Ordinal);
         Assert.Equal(before.Epoch, (await quorum.WaitForMapAsync(survivor)).Epoch.Value);
+    }
+
+    [Fact]
+    public async Task Large_commands_of_one_sender_are_proposed_one_at_a_time()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(1);
+        CommandResult[] results = await Task.WhenAll(Enumerable.Range(0, 20).Select(i =>
+        {
+            Command command = TestQuorum.CreateOsd(Guid.NewGuid());
+            command.MergeFrom((byte[])[0xFA, 0x7F, 0x80, 0x40, .. new byte[8192]]); // An unknown field with the number 2047.
+            return quorum.SubmitAsync(command);
+        }));
+        Assert.All(results, static r => Assert.Equal(CommandStatus.Ok, r.Status));
+        Assert.Distinct(results.Select(static r => r.Epoch));
     }
 
     [Fact]

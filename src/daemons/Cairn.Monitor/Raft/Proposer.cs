@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Threading.Channels;
 using Cairn.Messaging;
 using Cairn.Monitor.Feeds;
@@ -37,6 +38,14 @@ internal sealed class Proposer(
     private const int MaxChangesPerEntry = 1024;
     private const int MaxPending = 16_384;
 
+    /// <summary>An entry ends once it reaches this size. Replicating a much larger one would outlast the election timeout.</summary>
+    private const int EntryBytes = 1 << 20;
+
+    /// <summary>A sender may have only one larger command pending, so that it cannot delay others by more than one entry.</summary>
+    private const int SmallCommandBytes = 4 << 10;
+
+    private readonly ConcurrentDictionary<string, SemaphoreSlim> _largeCommandGates = [];
+
     private readonly Channel<Proposal> _pending = Channel.CreateBounded<Proposal>(
         new BoundedChannelOptions(MaxPending) { SingleReader = true });
 
@@ -59,7 +68,17 @@ internal sealed class Proposer(
         }
 
         Proposal proposal = new(change);
-        await _pending.Writer.WriteAsync(proposal, cancellationToken);
+        if (change.Command?.CalculateSize() > SmallCommandBytes)
+        {
+            SemaphoreSlim gate = _largeCommandGates.GetOrAdd(change.Sender.Entity, static _ => new SemaphoreSlim(1, 1));
+            await gate.WaitAsync(cancellationToken);
+            _ = EnqueueLargeAsync(proposal, gate);
+        }
+        else
+        {
+            await _pending.Writer.WriteAsync(proposal, cancellationToken);
+        }
+
         return await proposal.Result.WaitAsync(cancellationToken);
     }
 
@@ -69,9 +88,10 @@ internal sealed class Proposer(
         while (await _pending.Reader.WaitToReadAsync(stop))
         {
             batch.Clear();
-            while (batch.Count < MaxChangesPerEntry && _pending.Reader.TryRead(out Proposal? proposal))
+            for (int bytes = 0; batch.Count < MaxChangesPerEntry && bytes < EntryBytes && _pending.Reader.TryRead(out Proposal? proposal);)
             {
                 batch.Add(proposal);
+                bytes += proposal.Change.CalculateSize();
             }
 
             if (leadTerm() != 0 && await GetRefusalReasonAsync(stop) is { } reason)
@@ -88,6 +108,14 @@ internal sealed class Proposer(
 
             await ProposeAsync(batch, stop);
         }
+    }
+
+    /// <summary>The gate is held until the proposal has ended, even if its sender no longer waits for it.</summary>
+    private async Task EnqueueLargeAsync(Proposal proposal, SemaphoreSlim gate)
+    {
+        await _pending.Writer.WriteAsync(proposal);
+        await ((Task)proposal.Result).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        gate.Release();
     }
 
     /// <summary>
