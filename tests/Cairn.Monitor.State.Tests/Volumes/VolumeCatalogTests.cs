@@ -284,6 +284,51 @@ public sealed class VolumeCatalogTests
     }
 
     [Fact]
+    public void A_client_cannot_displace_the_tombstone_of_another()
+    {
+        Caller reader = AddReader();
+        ChangeResult Open(Caller by, string endpoint) =>
+            _world.Run("v", new() { Open = new VolumeOpen { Endpoint = endpoint, Resuming = true } }, by);
+        Ok(Open(Guest, "0"));
+        Ok(_world.Begin("v", VolumeJobKind.Shrink, force: true));
+        Assert.All(Enumerable.Range(0, 40), i => Ok(Open(reader, $"{i}")));
+        _world.World.Apply(new Change { HandlesExpired = new HandlesExpired { Entity = reader.Entity, Client = reader.Id } });
+
+        ResultAssert.Is(ErrorCode.VolumeInvalidated, Open(Guest, "0"));
+        Assert.Equal(32, _world.Catalog.TombstoneCounts[reader.Entity]);
+    }
+
+    [Fact]
+    public void A_client_does_not_learn_the_names_of_ancestors_that_it_may_not_read()
+    {
+        Ok(_world.Create("gold/hidden"));
+        Ok(_world.Snapshot("gold/hidden", "hidden"));
+        Ok(_world.Clone("gold/hidden", "hidden", "c"));
+        string Describe(Caller by) => $"{Ok(_world.Run("c", new() { Describe = new() }, by))}";
+        Assert.Contains("hidden", Describe(Guest), StringComparison.Ordinal);
+        Assert.DoesNotContain("hidden", Describe(AddReader()), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Closing_handles_that_do_not_exist_does_not_touch_the_catalog()
+    {
+        Ok(_world.Open("v", Guest));
+        VolumeCatalog before = _world.Catalog;
+        Ok(_world.Run(new() { Close = new(), Volumes = { new VolumeTarget { Pool = Vms, Id = _world["v"].Record.Id } } }));
+        Assert.Same(before, _world.Catalog);
+    }
+
+    [Fact]
+    public void The_cluster_log_shows_what_a_command_does_whatever_else_it_contains()
+    {
+        VolumeTarget target = new() { Pool = Vms, Id = _world["v"].Record.Id, Name = "new" };
+        string? Format(VolumeCommand command) =>
+            VolumeCommandFormatter.Format(new Command { Volume = new(command) { Volumes = { target } } }, _world.World.State);
+        Assert.Equal("volume create vms/new 1", Format(new() { Create = new VolumeCreate { Size = 1 } }));
+        Assert.Equal("volume rename vms/v w; resize vms/v 1", Format(new() { Update = new VolumeUpdate { Name = "w", Size = 1 } }));
+    }
+
+    [Fact]
     public void Monitors_that_lack_the_map_of_a_client_refuse_its_commands()
     {
         MonitorState backup = _world.World.State;
@@ -465,4 +510,11 @@ public sealed class VolumeCatalogTests
         "v",
         new() { Open = new VolumeOpen { Writable = true, Endpoint = endpoint, Resuming = isResuming, ExportName = "vms/v" } },
         new Caller(process, "host"));
+
+    private Caller AddReader()
+    {
+        const string Profile = "profile volumes-read-only pool=vms";
+        Ok(_world.World.Command(new Command { AuthAdd = new() { Entity = "client.ro", Caps = new() { Mon = Profile, Osd = Profile } } }));
+        return new Caller(3, "host3", "client.ro");
+    }
 }

@@ -13,6 +13,9 @@ namespace Cairn.Volumes.Catalog;
 /// </summary>
 internal sealed class CatalogClient
 {
+    /// <summary>The monitors limit the size of a request, and an outage may block all volumes at once.</summary>
+    private const int MaxWaitReasons = 50;
+
     private static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(2);
 
     /// <summary>Longer than the monitors take to drop the handle of a job whose process has died.</summary>
@@ -121,6 +124,11 @@ internal sealed class CatalogClient
     {
         long sentAt = Time.GetTimestamp();
         VolumeHeartbeat heartbeat = new() { Confirm = confirm, Handles = { handles.Select(static h => h.CreateReport()) } };
+        foreach (HandleReport report in heartbeat.Handles.Where(static h => h.WaitReason.Length > 0).Skip(MaxWaitReasons))
+        {
+            report.WaitReason = "see its other volumes";
+        }
+
         VolumeReply reply = await SendAsync(new VolumeCommand { Heartbeat = heartbeat }, CancellationToken.None).NoContext();
         ILookup<ulong, HandleStatus> statuses = reply.Handles.ToLookup(static s => s.Number);
         bool isComplete = true;

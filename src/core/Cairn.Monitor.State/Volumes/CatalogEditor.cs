@@ -14,7 +14,10 @@ namespace Cairn.Monitor.State.Volumes;
 /// </summary>
 internal sealed class CatalogEditor : CatalogView
 {
-    private const int MaxTombstones = 32;
+    /// <summary>Both limits are per entity, so that one client cannot displace the tombstones of another.</summary>
+    private const int MaxTombstones = 50_000;
+
+    private const int MaxTombstonesPerVolume = 32;
 
     private CatalogEditor(Draft draft, string entity)
         : base(draft.Map, draft.Volumes, entity) => Draft = draft;
@@ -109,8 +112,10 @@ internal sealed class CatalogEditor : CatalogView
         VolumeHandle[] dropped = [.. volume.Handles.Where(predicate)];
         VolumeHandle[] kept = [.. volume.Handles.Where(h => !predicate(h))];
         IEnumerable<VolumeHandle> tombstones = dropped.Where(h => mayReconnect && h is { Snapshot: 0, Endpoint.Length: > 0 })
+            .Where(h => h.Lapsed || Catalog.TombstoneCounts.GetValueOrDefault(h.Entity) < MaxTombstones)
             .Select(static h => new VolumeHandle(h) { Lapsed = true })
-            .Concat(kept.Where(static h => h.Lapsed)).DistinctBy(static h => h.Endpoint).Take(MaxTombstones);
+            .Concat(kept.Where(static h => h.Lapsed)).GroupBy(static h => h.Entity)
+            .SelectMany(static own => own.DistinctBy(static h => h.Endpoint).Take(MaxTombstonesPerVolume));
         volume = Put(volume with { Handles = [.. kept.Where(static h => !h.Lapsed), .. tombstones] });
         return RemoveSnapshots(volume, [.. dropped.Where(static h => h.OwnsSnapshot).Select(static h => h.Snapshot)]);
     }
@@ -163,7 +168,7 @@ internal sealed class CatalogEditor : CatalogView
         ];
         if (clones.Length > 0)
         {
-            IEnumerable<string> names = clones.Select(c => GetPath(c)
+            IEnumerable<string> names = clones.Select(c => GetPath(Redact(c))
                 + (c.Record.Trash is not null ? " (in the trash)" : c.Record.Parent.Size == 0 ? " (through its older snapshots)" : ""));
             throw new VolumeRefusedException(
                 ErrorCode.VolumeHasClones,

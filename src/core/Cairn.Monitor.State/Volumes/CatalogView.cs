@@ -198,8 +198,8 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         {
             Pool = volume.Pool,
             Record = volume.Record,
-            Ancestors = { ancestors.Select(static a => a.Record) },
-            Origin = ancestors.Count > 0 ? GetPath(ancestors[0], volume.Record.Parent.Snapshot) : "",
+            Ancestors = { ancestors.Select(a => Redact(a).Record) },
+            Origin = ancestors.Count > 0 ? GetPath(Redact(ancestors[0]), volume.Record.Parent.Snapshot) : "",
             Damage = damage,
             Handles = { GetUsers(volume) },
             Snapshots =
@@ -217,6 +217,16 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
                 },
             },
         };
+    }
+
+    /// <summary>Reduces a related volume that the caller may not read to its ID and geometry.</summary>
+    protected CatalogVolume Redact(CatalogVolume volume)
+    {
+        VolumeRecord r = volume.Record;
+        return Allows(VolumeAccess.Read, volume.Pool, r.Id) ? volume : new(volume.Pool, new VolumeRecord
+        {
+            Id = r.Id, Name = r.Id, Size = r.Size, ObjectSize = r.ObjectSize, Parent = r.Parent, SizeHistory = { r.SizeHistory },
+        });
     }
 
     private static bool IsClient(string entity) => entity.StartsWith("client.", StringComparison.Ordinal);

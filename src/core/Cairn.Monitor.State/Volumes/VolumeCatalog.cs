@@ -31,6 +31,10 @@ public sealed record VolumeCatalog
     public ImmutableSortedDictionary<string, int> HandleCounts { get; private init; } =
         ImmutableSortedDictionary.Create<string, int>(StringComparer.Ordinal);
 
+    /// <summary>The number of lapsed handles of each entity that has any.</summary>
+    public ImmutableSortedDictionary<string, int> TombstoneCounts { get; private init; } =
+        ImmutableSortedDictionary.Create<string, int>(StringComparer.Ordinal);
+
     public CatalogVolume? Find(VolumeKey key) => Pools.GetValueOrDefault(key.Pool)?.Volumes.GetValueOrDefault(key.Id);
 
     public ImmutableSortedSet<VolumeKey> GetChildren(VolumeKey volume, ulong snapshot) =>
@@ -84,6 +88,9 @@ public sealed record VolumeCatalog
         return set.IsEmpty ? index.Remove(key) : index.SetItem(key, set);
     }
 
+    private static ImmutableSortedDictionary<string, int> Count(ImmutableSortedDictionary<string, int> counts, string key, bool isAdded) =>
+        counts.GetValueOrDefault(key) + (isAdded ? 1 : -1) is > 0 and var count ? counts.SetItem(key, count) : counts.Remove(key);
+
     private VolumeCatalog Replace(VolumeKey key, CatalogVolume? volume) =>
         Reindex(Find(key), volume).WithPool(key.Pool, p => p.With(key.Id, volume));
 
@@ -95,13 +102,12 @@ public sealed record VolumeCatalog
         VolumeCatalog next = volume?.Record.Parent is { } parent
             ? this with { Children = Link(Children, (new VolumeKey(parent.Pool, parent.Id), parent.Snapshot), volume.Key, isAdded) }
             : this;
-        foreach (Maps.Volumes.VolumeHandle handle in volume?.LiveHandles ?? [])
+        foreach (Maps.Volumes.VolumeHandle handle in volume?.Handles ?? [])
         {
-            int count = next.HandleCounts.GetValueOrDefault(handle.Entity) + (isAdded ? 1 : -1);
-            next = next with
+            next = handle.Lapsed ? next with { TombstoneCounts = Count(next.TombstoneCounts, handle.Entity, isAdded) } : next with
             {
                 Sessions = Link(next.Sessions, VolumeSession.Of(handle), volume!.Key, isAdded),
-                HandleCounts = count == 0 ? next.HandleCounts.Remove(handle.Entity) : next.HandleCounts.SetItem(handle.Entity, count),
+                HandleCounts = Count(next.HandleCounts, handle.Entity, isAdded),
             };
         }
 

@@ -36,7 +36,8 @@ public static class VolumeCommandFormatter
     {
         string[] paths =
         [
-            .. command.Volumes.Select(t => view.Catalog.Find(new VolumeKey(t.Pool, t.Id)) is { } volume
+            .. command.Volumes.Select((t, i) => (i > 0 || command.Create is null) // The ID of a volume to create is ignored.
+                && view.Catalog.Find(new VolumeKey(t.Pool, t.Id)) is { } volume
                 ? view.GetPath(volume)
                 : $"{view.GetPoolName(t.Pool)}/{t.Name}"),
         ];
@@ -73,9 +74,13 @@ public static class VolumeCommandFormatter
             update.HasStrictLock ? $"lock {(update.StrictLock ? "strict" : "takeover")}" : null,
             .. update.Labels.Select(static l => $"label {l.Name}={l.Value}"),
         ];
-        return update.HasName ? $"rename {path} {update.Name}"
-            : update.HasSize ? $"resize {path} {update.Size}"
-            : $"set {path} {string.Join(' ', settings.OfType<string>())}";
+        string?[] changes =
+        [
+            update.HasName ? $"rename {path} {update.Name}" : null,
+            update.HasSize ? $"resize {path} {update.Size}" : null,
+            settings.Any(static s => s is not null) ? $"set {path} {string.Join(' ', settings.OfType<string>())}" : null,
+        ];
+        return string.Join("; ", changes.OfType<string>());
     }
 
     private static string FormatJob(VolumeJobKind kind) => kind switch

@@ -66,9 +66,9 @@ internal static class VolumeOpenHandler
 
     public static string Close(CatalogEditor editor, VolumeCommand command)
     {
-        foreach (VolumeTarget target in command.Volumes)
+        foreach (VolumeKey key in command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id)).Distinct())
         {
-            if (editor.Catalog.Find(new VolumeKey(target.Pool, target.Id)) is { } volume)
+            if (editor.Catalog.Find(key) is { } volume && volume.Handles.Any(h => IsSame(editor, command, h)))
             {
                 editor.DropHandles(volume, h => IsSame(editor, command, h));
             }

@@ -27,6 +27,7 @@ public sealed class VolumeService
 
     private const int MaxReasonLength = 300;
     private const int MaxReplyBytes = 32 << 20;
+    private const int MaxHeartbeatBytes = 1 << 20;
 
     private readonly SortedDictionary<VolumeSession, (long SeenMs, Dictionary<VolumeKey, string> Waits)> _sessions = [];
     private long _lastTickMs = long.MinValue / 2;
@@ -166,6 +167,7 @@ public sealed class VolumeService
         VolumeSession session = new(view.Entity, command.Client.Id);
         VolumeReply reply = new() { VerifiedEpoch = view.Map.Epoch.Value };
         Dictionary<VolumeKey, string> waits = [];
+        long bytes = 0;
         foreach (HandleReport report in command.Heartbeat.Handles.Where(static h => h.Volume is not null))
         {
             VolumeKey key = new(report.Volume.Pool, report.Volume.Id);
@@ -179,8 +181,10 @@ public sealed class VolumeService
                 : view.GetInvalidationReason(volume, report.Snapshot, report.OpenedVersion, command.Client.Host) is { } reason
                     ? new() { Invalid = reason }
                 : !isRegistered ? new() { Unregistered = true }
-                : volume!.Record.Version != report.KnownVersion ? new() { Record = volume.Record }
-                : null;
+                : volume!.Record.Version == report.KnownVersion ? null
+                : bytes < MaxHeartbeatBytes ? new() { Record = volume.Record }
+                : new() { Unknown = true }; // The next heartbeat asks again.
+            bytes += status?.Record?.CalculateSize() ?? 0;
             status?.Number = report.Number;
             reply.Handles.AddRange(status is null ? [] : [status]);
             if (isRegistered && report.WaitReason.Length > 0)
