@@ -26,7 +26,7 @@ public sealed class NamespaceTests
     public void An_unlocked_volume_rejects_all_writers_and_other_namespaces_accept_all()
     {
         Assert.NotNull(_map.GetFenceReason(1, Volume, "client.admin", 7, LockedIn));
-        Assert.NotNull(_map.GetFenceReason(1, StripesNamespace.GetName(Volume), "client.admin", 7, LockedIn));
+        Assert.NotNull(_map.GetFenceReason(1, StripeNamespace.GetName(Volume), "client.admin", 7, LockedIn));
         Assert.Null(_map.GetFenceReason(1, "n", "client.admin", 7, LockedIn));
         Assert.Null(_map.GetFenceReason(1, "", "client.admin", 7, LockedIn));
     }
@@ -36,9 +36,9 @@ public sealed class NamespaceTests
     {
         OsdMap map = CreateMap("n", CreateWriter("client.a", 7), CreateWriter("client.b", 8));
         Assert.Null(map.GetFenceReason(1, "n", "client.b", 8, LockedIn));
-        Assert.Null(map.GetFenceReason(1, StripesNamespace.GetName("n"), "client.b", 8, LockedIn));
+        Assert.Null(map.GetFenceReason(1, StripeNamespace.GetName("n"), "client.b", 8, LockedIn));
         Assert.Contains(
-            "client.a:7", map.GetFenceReason(1, StripesNamespace.GetName("n"), "client.c", 9, LockedIn), StringComparison.Ordinal);
+            "client.a:7", map.GetFenceReason(1, StripeNamespace.GetName("n"), "client.c", 9, LockedIn), StringComparison.Ordinal);
         Assert.Null(map.GetFenceReason(2, "n", "client.c", 9, LockedIn));
     }
 
@@ -55,7 +55,7 @@ public sealed class NamespaceTests
         NamespaceState purging = trashed with { Removal = trashed.Removal! with { PurgeStartedIn = LockedIn } };
         map = map with { Namespaces = map.Namespaces.SetItem(id, purging) };
         Assert.True(map.IsNamespacePurging(1, "n"));
-        Assert.True(map.IsNamespacePurging(1, StripesNamespace.GetName("n")));
+        Assert.True(map.IsNamespacePurging(1, StripeNamespace.GetName("n")));
         Assert.Equal(LockedIn, map.GetLastPurgeEpoch(1));
         Assert.Equal(Epoch.None, map.GetLastPurgeEpoch(2));
     }

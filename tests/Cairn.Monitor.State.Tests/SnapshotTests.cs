@@ -23,7 +23,7 @@ public sealed class SnapshotTests
         ChangeResult first = Create("a", "b");
         Assert.Equal(CommandStatus.Ok, first.Status);
         Assert.True(_world.Map.GetSnapshots(1, "a").Contains(first.Snapshot));
-        Assert.True(_world.Map.GetSnapshots(1, StripesNamespace.GetName("b")).Contains(first.Snapshot));
+        Assert.True(_world.Map.GetSnapshots(1, StripeNamespace.GetName("b")).Contains(first.Snapshot));
         Assert.Equal(_world.Map.Epoch, _world.Map.LastSnapshotEpoch);
         Assert.True(_world.Map.GetSnapshots(1, "c").IsEmpty);
 
@@ -40,7 +40,7 @@ public sealed class SnapshotTests
         ChangeResult created = Create("");
         Assert.Equal(CommandStatus.Ok, created.Status);
         Assert.True(_world.Map.GetSnapshots(1, "").Contains(created.Snapshot));
-        Assert.True(_world.Map.GetSnapshots(1, StripesNamespace.GetName("")).Contains(created.Snapshot));
+        Assert.True(_world.Map.GetSnapshots(1, StripeNamespace.GetName("")).Contains(created.Snapshot));
     }
 
     [Fact]

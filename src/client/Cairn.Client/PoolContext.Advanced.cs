@@ -73,7 +73,7 @@ public sealed partial class PoolContext
     /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
     public Task<IReadOnlyList<ObjectRange>> GetAllocatedRangesAsync(
         string name, long offset, long length, CancellationToken cancellationToken = default) => GetRangesAsync(
-        name, new MapExtentsOp(ObjectOperation.RequireNonNegative(offset), ObjectOperation.RequireNonNegative(length)), cancellationToken);
+        name, new ListExtentsOp(ObjectOperation.RequireNonNegative(offset), ObjectOperation.RequireNonNegative(length)), cancellationToken);
 
     /// <summary>Returns the parts of an object that may differ from a snapshot, with 4 KiB granularity, up to its current size.</summary>
     /// <param name="name">The object name.</param>
@@ -84,7 +84,7 @@ public sealed partial class PoolContext
     /// <exception cref="ObjectNotFoundException">The object does not exist in this context's view.</exception>
     public Task<IReadOnlyList<ObjectRange>> GetChangedRangesAsync(
         string name, long since, long length, CancellationToken cancellationToken = default) => GetRangesAsync(
-        name, new MapChangedExtentsOp(ObjectOperation.RequireNonNegative(since), 0, ObjectOperation.RequireNonNegative(length)),
+        name, new ListChangedExtentsOp(ObjectOperation.RequireNonNegative(since), 0, ObjectOperation.RequireNonNegative(length)),
         cancellationToken);
 
     private async Task<IReadOnlyList<ObjectRange>> GetRangesAsync(string name, ObjectOp step, CancellationToken cancellationToken)

@@ -31,7 +31,7 @@ public sealed class StripedObject(PoolContext pool, string name)
 
     private static readonly IReadOnlyDictionary<string, byte[]> NoXattrs = new Dictionary<string, byte[]>();
 
-    private readonly PoolContext _stripes = pool.WithNamespace(StripesNamespace.GetName(pool.Namespace));
+    private readonly PoolContext _stripes = pool.WithNamespace(StripeNamespace.GetName(pool.Namespace));
 
     /// <summary>The object name.</summary>
     public string Name => name;

@@ -43,7 +43,7 @@ public sealed partial record OsdMap
             return null;
         }
 
-        return FindNamespace(pool, StripesNamespace.GetParentNamespace(ns)) is { } state
+        return FindNamespace(pool, StripeNamespace.GetParentNamespace(ns)) is { } state
             ? state.GetFenceReason(entity, incarnation, startedIn)
             : isVolume ? VolumeNamespace.FormatNotLockedError(ns)
             : null;
@@ -51,7 +51,7 @@ public sealed partial record OsdMap
 
     /// <summary>Whether the objects of a namespace are being purged.</summary>
     public bool IsNamespacePurging(long pool, string ns) =>
-        !Namespaces.IsEmpty && FindNamespace(pool, StripesNamespace.GetParentNamespace(ns)) is { Removal.IsBeingDeleted: true };
+        !Namespaces.IsEmpty && FindNamespace(pool, StripeNamespace.GetParentNamespace(ns)) is { Removal.IsBeingDeleted: true };
 
     /// <summary>
     /// Returns the latest epoch in which the purge of one of the pool's namespaces started, or none if no namespace is being purged.

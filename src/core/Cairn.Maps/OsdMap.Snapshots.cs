@@ -37,5 +37,5 @@ public sealed partial record OsdMap
     /// </summary>
     public SnapshotSet GetSnapshots(long pool, string ns) => Snapshots.IsEmpty
         ? SnapshotSet.Empty
-        : Snapshots.GetValueOrDefault(new NamespaceId(pool, StripesNamespace.GetParentNamespace(ns)), SnapshotSet.Empty);
+        : Snapshots.GetValueOrDefault(new NamespaceId(pool, StripeNamespace.GetParentNamespace(ns)), SnapshotSet.Empty);
 }

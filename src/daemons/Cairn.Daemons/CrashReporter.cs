@@ -51,7 +51,7 @@ public sealed class CrashReporter : IDisposable
                 string since = started.UtcDateTime.ToString("s", CultureInfo.InvariantCulture);
                 reporter.Write(
                     $"the process that started at {since}Z exited unexpectedly; possible causes include a signal, an out-of-memory kill, "
-                    + "or a hung disk",
+                    + "or a disk I/O timeout",
                     "",
                     []);
             }

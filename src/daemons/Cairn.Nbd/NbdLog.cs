@@ -59,6 +59,7 @@ internal static partial class NbdLog
     [LoggerMessage(5018, LogLevel.Warning, "{Warning}")]
     public static partial void RunningAsAdministrator(this ILogger logger, string warning);
 
-    [LoggerMessage(5019, LogLevel.Warning, "cannot save the client list: {Reason}; do not rename volumes that clients have open")]
+    [LoggerMessage(5019, LogLevel.Warning,
+        "cannot save the list of connected NBD clients: {Reason}; after a restart, they cannot reconnect to a renamed volume")]
     public static partial void CannotRecordClients(this ILogger logger, string reason);
 }

@@ -203,7 +203,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     public string? GetRefusalReason(Credential peer) => peer.Name.Type switch
     {
         EntityType.Client => null,
-        _ when _maps.IsEmpty => $"osd.{_options.Id.Value} cannot verify {peer.Name}: it has not received a map yet",
+        _ when _maps.IsEmpty => $"osd.{_options.Id.Value} has no OSD map yet and cannot authenticate {peer.Name}",
         EntityType.Monitor when _maps.Newest.Monitors.FindMember(peer.Name.Id) is null => $"{peer.Name} is not a monitor in this cluster",
         _ => CertificateValidator.GetRefusalReason(peer, _maps.Newest),
     };

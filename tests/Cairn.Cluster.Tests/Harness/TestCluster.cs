@@ -66,7 +66,7 @@ public sealed class TestCluster : IAsyncDisposable
         WaitForAsync("all PGs active+clean", static s => s.PgStates.All(
             static p => p.State.StartsWith("active+clean", StringComparison.Ordinal)));
 
-    /// <summary>Returns the name of the lead monitor, such as <c>mon.a</c>. Waits if an election is in progress.</summary>
+    /// <summary>Returns the name of the monitor leader, such as <c>mon.a</c>. Waits if an election is in progress.</summary>
     public Task<string> GetLeaderAsync() => Hang.UntilAsync(
         async () =>
         {
@@ -74,7 +74,7 @@ public sealed class TestCluster : IAsyncDisposable
             return "mon." + stat.RootElement.GetProperty("leader").GetString();
         },
         static leader => leader != "mon.",
-        "a lead monitor");
+        "a monitor leader");
 
     public async ValueTask DisposeAsync()
     {

@@ -63,7 +63,7 @@ public sealed class ObjectToolsFixture : IAsyncLifetime
     public async Task<int> CountPiecesAsync(string name)
     {
         int count = 0;
-        await foreach (ListedObject piece in _pool!.WithNamespace(StripesNamespace.GetName("")).ListObjectsAsync())
+        await foreach (ListedObject piece in _pool!.WithNamespace(StripeNamespace.GetName("")).ListObjectsAsync())
         {
             count += piece.Name.StartsWith($"{name}.", StringComparison.Ordinal) ? 1 : 0;
         }

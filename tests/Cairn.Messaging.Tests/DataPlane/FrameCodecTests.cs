@@ -29,10 +29,10 @@ public class FrameCodecTests
             "z", Comparison.Less, new byte[1]),
         new CompareExtentOp(8, new byte[2]), new OmapCompareOp("o", Comparison.NotEqual, default),
         new ListObjectsOp(new ObjectId(3, "n", "m", 5), 10, ""), new ListObjectsOp(null, 1, null),
-        new FindObjectsOp("", ["a", "b"]), new FindObjectsOp("n", []), new MapExtentsOp(4096, 1UL << 40),
+        new FindObjectsOp("", ["a", "b"]), new FindObjectsOp("n", []), new ListExtentsOp(4096, 1UL << 40),
         new FindObjectsOp("n", ["a"]) { Snapshot = 0 }, new ListObjectsOp(null, 1, "n") { Snapshot = 7 }, new ListChangedObjectsOp(
             null, 3, "", 0, ObjectId.Head),
-        new ListChangedObjectsOp(new ObjectId(3, "n", "m"), 3, "n", 5, 1UL << 63), new MapChangedExtentsOp(0, 1, 2), new RollbackOp(9),
+        new ListChangedObjectsOp(new ObjectId(3, "n", "m"), 3, "n", 5, 1UL << 63), new ListChangedExtentsOp(0, 1, 2), new RollbackOp(9),
         new PauseOp(["", "n"]), new ResumeOp(["n"], new Eversion(new Epoch(4), 9)),
     ];
 

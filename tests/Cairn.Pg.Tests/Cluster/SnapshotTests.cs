@@ -453,10 +453,10 @@ public sealed class SnapshotTests
 
     private StoredRange[] MapChanges(ulong snapshot, ulong since) =>
         StoredRange.Decode(
-            RunAtSnapshot(snapshot, () => _cluster.Execute("a", new MapChangedExtentsOp(since, 0, ulong.MaxValue))).Results[0].Data.Span);
+            RunAtSnapshot(snapshot, () => _cluster.Execute("a", new ListChangedExtentsOp(since, 0, ulong.MaxValue))).Results[0].Data.Span);
 
     private StoredRange[] MapData(ulong snapshot) =>
-        StoredRange.Decode(RunAtSnapshot(snapshot, () => _cluster.Execute("a", new MapExtentsOp(0, ulong.MaxValue))).Results[0].Data.Span);
+        StoredRange.Decode(RunAtSnapshot(snapshot, () => _cluster.Execute("a", new ListExtentsOp(0, ulong.MaxValue))).Results[0].Data.Span);
 
     private IEnumerable<string> List(ulong snapshot) => List(new ListObjectsOp(null, 9, "") { Snapshot = snapshot });
 

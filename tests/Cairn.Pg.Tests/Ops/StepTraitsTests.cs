@@ -14,7 +14,7 @@ public sealed class StepTraitsTests
         new CreateOp(false), new RemoveOp(), new StatOp(), new AssertExistsOp(), new AssertVersionOp(new Eversion(new(7), 1)),
         new WriteOp(1, Bytes("x")), new WriteFullOp(Bytes("x")), new AppendOp(Bytes("x")),
         new TruncateOp(1), new ZeroOp(0, 1), new ReadOp(0, 0),
-        new MapExtentsOp(0, 9),
+        new ListExtentsOp(0, 9),
         new CompareExtentOp(0, Bytes("data")), new SetXattrOp("x", Bytes("2")),
         new RemoveXattrOp("x"), new GetXattrOp("x"), new GetXattrsOp(),
         new CompareXattrOp("x", Comparison.Equal, Bytes("1")),
@@ -25,7 +25,7 @@ public sealed class StepTraitsTests
     /// <summary>Steps that need a PG, or an object with snapshots.</summary>
     private static readonly Type[] TestedElsewhere =
     [
-        typeof(ListObjectsOp), typeof(FindObjectsOp), typeof(ListChangedObjectsOp), typeof(MapChangedExtentsOp), typeof(RollbackOp),
+        typeof(ListObjectsOp), typeof(FindObjectsOp), typeof(ListChangedObjectsOp), typeof(ListChangedExtentsOp), typeof(RollbackOp),
         typeof(PauseOp),
         typeof(ResumeOp),
     ];

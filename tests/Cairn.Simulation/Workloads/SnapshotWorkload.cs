@@ -246,7 +246,7 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
             }
 
             OsdOpReply reply =
-                await reader.ApplyAsync(id.AtSnapshot(snapshotModel.Id), new MapChangedExtentsOp(since?.Id ?? 0, 0, ulong.MaxValue));
+                await reader.ApplyAsync(id.AtSnapshot(snapshotModel.Id), new ListChangedExtentsOp(since?.Id ?? 0, 0, ulong.MaxValue));
             if (reply is { Status: OpStatus.Ok, Results: [{ } result] } && FindUnreportedChange(then.Data, now.Data, result) is { } at)
             {
                 ReportViolation(

@@ -11,7 +11,7 @@ using Command = System.CommandLine.Command;
 
 namespace Cairn.Cli.Balancing;
 
-/// <summary>`cairn balancer`: controls the automatic balancer, which runs on the lead monitor.</summary>
+/// <summary>`cairn balancer`: controls the automatic balancer, which runs on the monitor leader.</summary>
 internal static class BalancerCommands
 {
     private const string Mode = "balancer_mode";

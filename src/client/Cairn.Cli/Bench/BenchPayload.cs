@@ -25,11 +25,11 @@ internal sealed class BenchPayload
     public void Fill(Span<byte> buffer, long number, int offset)
     {
         _randomBytes.AsSpan(offset, buffer.Length).CopyTo(buffer);
-        WriteStamps(buffer, number, offset);
+        WriteBlockHeaders(buffer, number, offset);
     }
 
     /// <summary>Like <see cref="Fill"/>, for a buffer that has already been filled for this offset.</summary>
-    public void WriteStamps(Span<byte> buffer, long number, int offset)
+    public void WriteBlockHeaders(Span<byte> buffer, long number, int offset)
     {
         Span<byte> stamp = stackalloc byte[StampBytes];
         foreach ((int from, int noise, _) in EnumerateBlocks(offset, buffer.Length))

@@ -176,7 +176,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
             (worker, operation) =>
             {
                 long number = numberOf(operation);
-                payload.WriteStamps(buffers[worker], number, 0);
+                payload.WriteBlockHeaders(buffers[worker], number, 0);
                 return GetPoolContext(worker, number).WriteFullAsync(GetObjectName(number), buffers[worker], cancellationToken);
             },
             meter: null,
@@ -197,7 +197,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         {
             if (isFilled)
             {
-                _payload.WriteStamps(buffer, number, 0);
+                _payload.WriteBlockHeaders(buffer, number, 0);
             }
             else
             {

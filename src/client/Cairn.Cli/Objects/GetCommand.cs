@@ -34,7 +34,7 @@ internal static class GetCommand
 
                 string objectName = prefix + cli.Get(name);
                 string path = cli.Get(target) ?? Path.GetFileName(objectName);
-                return StandardOutput.IsDestination(path) ? DownloadToStdoutAsync(pool, objectName, cancellationToken)
+                return StandardOutput.IsStandardOutputPath(path) ? DownloadToStdoutAsync(pool, objectName, cancellationToken)
                     : DownloadFileAsync(cli, pool, objectName, path, cancellationToken);
             },
             cancellationToken));

@@ -22,7 +22,7 @@ internal static class RemoveCommand
             bool isTree = cli.Get(recursive);
             if (isTree ? prefix.Length == 0 || cli.Get(names).Length > 0 : cli.Get(names).Length == 0)
             {
-                throw new CliException(ErrorCode.Usage, "specify either object names, or -r with a nonempty --prefix");
+                throw new CliException(ErrorCode.Usage, "specify one or more object names, or use -r with a nonempty --prefix");
             }
 
             return ObjectOptions.WithPoolAsync(

@@ -178,7 +178,7 @@ internal sealed class OsdDecommissioner(Invocation cli, TimeSpan timeout, Cancel
                 nextReport = waited + ReportInterval;
             }
 
-            // Moving data takes hours, and each query makes the lead monitor examine all PGs.
+            // Moving data takes hours, and each query makes the monitor leader examine all PGs.
             await Task.Delay(TimeSpan.FromTicks(Math.Clamp(waited.Ticks / 10, MinPollInterval.Ticks, MaxPollInterval.Ticks)), cli.Time,
                 cancellationToken);
         }

@@ -33,7 +33,7 @@ internal sealed class StandardOutput : Stream
     public static bool IsBrokenPipe(Exception e) => e is IOException { HResult: BrokenPipe };
 
     /// <summary>Whether a destination is standard output, so that nothing but the data may be printed.</summary>
-    public static bool IsDestination(string path) => path == "-" || FileStatus.IsSameFile(path, "/dev/stdout");
+    public static bool IsStandardOutputPath(string path) => path == "-" || FileStatus.IsSameFile(path, "/dev/stdout");
 
     /// <summary>Opens a text writer that flushes after every write.</summary>
     public static TextWriter OpenText() => new EscapingTextWriter(new StreamWriter(new StandardOutput()) { AutoFlush = true });

@@ -19,7 +19,7 @@ internal static class MonBackupCommand
             { file };
         return command.WithAction(async (cli, cancellationToken) =>
         {
-            bool isStandardOutput = StandardOutput.IsDestination(cli.Get(file));
+            bool isStandardOutput = StandardOutput.IsStandardOutputPath(cli.Get(file));
             if (!isStandardOutput)
             {
                 ValidateDestination(cli.Get(file));

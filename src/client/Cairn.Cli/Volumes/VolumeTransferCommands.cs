@@ -132,7 +132,7 @@ internal static class VolumeTransferCommands
                 : (await volumes.Snapshots.GetAsync(name, snapshot, cancellationToken)).Volume;
             snapshot = snapshot is null ? null : $"{volume.SnapshotId}";
             await using Stream output =
-                StandardOutput.IsDestination(path) ? new StandardOutput() : ExportFileStream.Open(path, isDiff ? 0 : volume.Size);
+                StandardOutput.IsStandardOutputPath(path) ? new StandardOutput() : ExportFileStream.Open(path, isDiff ? 0 : volume.Size);
             TransferView moved = await TransferProgress.RunAsync(
                 cli,
                 name,

@@ -72,7 +72,9 @@ internal static class VolumeTrashCommands
                     VolumeCommands.ShowResult(
                         cli,
                         volume,
-                        isLocked ? $"broke the lock on volume {volume}" : $"volume {volume} is not locked; former clients may reconnect");
+                        isLocked
+                            ? $"broke the lock on volume {volume}"
+                            : $"volume {volume} was not locked; previously fenced clients can now reconnect");
                 },
                 ct));
     }

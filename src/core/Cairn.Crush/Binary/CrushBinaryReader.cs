@@ -86,7 +86,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         {
             throw new CrushException(
                 ErrorCode.CrushMapInvalid,
-                $"corrupt bucket header: found id {id} in the slot for id {slot}, with algorithms {algorithm} and {sameAlgorithm}");
+                $"corrupt bucket header: expected id {slot} and algorithm {algorithm}, found id {id} and algorithm {sameAlgorithm}");
         }
 
         int size = ReadCount(sizeof(int), "items");

@@ -94,7 +94,8 @@ public sealed partial class CrushEditor
 
         if (sum > uint.MaxValue)
         {
-            throw new CrushException(ErrorCode.LimitExceeded, $"the total weight of bucket '{bucket.Name}' would exceed 65535.99998");
+            throw new CrushException(
+                ErrorCode.LimitExceeded, $"the total weight of bucket '{bucket.Name}' would exceed the maximum of 65535.99998");
         }
 
         _draft.AddOrUpdate(bucket with { Items = items.DrainToImmutable() });

@@ -108,7 +108,8 @@ public sealed class WeightSetEditor
         return sum <= uint.MaxValue
             ? (uint)sum
             : throw new CrushException(
-                ErrorCode.LimitExceeded, $"the total weight of bucket '{bucket.Name}' in the weight set would exceed 65535.99998");
+                ErrorCode.LimitExceeded,
+                $"the total weight of bucket '{bucket.Name}' in the weight set would exceed the maximum of 65535.99998");
     }
 
     private static ChooseArg CreateFromBucketWeights(CrushBucket bucket, int positions) => new()

@@ -30,5 +30,5 @@ internal sealed record Grant(Access Access, string? Pool = null, string? Namespa
 
     private bool MatchesNamespace(string ns) =>
         Namespace!.EndsWith('*') ? ns.AsSpan().StartsWith(Namespace.AsSpan(0, Namespace.Length - 1), StringComparison.Ordinal)
-            : ns == Namespace || StripesNamespace.BelongsTo(ns, Namespace);
+            : ns == Namespace || StripeNamespace.BelongsTo(ns, Namespace);
 }

@@ -68,7 +68,7 @@ internal static class PgOverrideHandler
         ImmutableArray<(OsdId From, OsdId To)> items = [.. command.Items.Select(i => (new OsdId(i.From), new OsdId(i.To)))];
         if (items.IsEmpty || items.Length > pool.Size)
         {
-            return ChangeResult.Invalid($"specify between 1 and {pool.Size} OSD pair(s)");
+            return ChangeResult.Invalid($"specify between 1 and {pool.Size} pairs of source and target OSDs");
         }
 
         if (items.Any(i => i.From == i.To) || items.Select(i => i.From).Distinct().Count() != items.Length)

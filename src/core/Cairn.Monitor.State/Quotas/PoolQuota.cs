@@ -12,7 +12,7 @@ internal static class PoolQuota
     public static string? GetFullReason(Pool pool, PgSummary summary) =>
         pool.QuotaMaxBytes > 0 && summary.Bytes >= pool.QuotaMaxBytes
             ? $"pool '{pool.Name}' has reached its quota: {summary.Bytes} of {pool.QuotaMaxBytes} bytes used"
-                + (summary.SnapshotBytes > 0 ? $", {summary.SnapshotBytes} of them by snapshots" : "")
+                + (summary.SnapshotBytes > 0 ? $", including {summary.SnapshotBytes} used by snapshots" : "")
         : pool.QuotaMaxObjects > 0 && summary.Objects >= pool.QuotaMaxObjects
             ? $"pool '{pool.Name}' has reached its quota: {summary.Objects} of {pool.QuotaMaxObjects} objects used"
         : null;

@@ -68,7 +68,7 @@ public sealed class RecoveryEstimator
             double done = (before.Copies - copies) * before.CopyCost;
             _completedWork += done;
             _advancedMs = nowMs;
-            before.DistributeWork(done, _workByRole);
+            before.ApportionRecoveryCost(done, _workByRole);
         }
 
         if (copies > 0)
@@ -96,7 +96,7 @@ public sealed class RecoveryEstimator
         foreach (PgBacklog pgBacklog in _backlogs.Values)
         {
             left += pgBacklog.Copies * pgBacklog.CopyCost;
-            pgBacklog.DistributeWork(pgBacklog.Copies * pgBacklog.CopyCost, leftBy);
+            pgBacklog.ApportionRecoveryCost(pgBacklog.Copies * pgBacklog.CopyCost, leftBy);
         }
 
         double spans = Math.Max(left / _completedWork, leftBy.Values.Max() / _workByRole.Values.Max());
@@ -130,7 +130,7 @@ public sealed class RecoveryEstimator
         public double CopyCost => ObjectBytes + ObjectCostBytes;
 
         /// <summary>Charges the work to the primary, and in equal parts to the OSDs that lack objects.</summary>
-        public void DistributeWork(double work, Dictionary<RecoveryParticipant, double> roles)
+        public void ApportionRecoveryCost(double work, Dictionary<RecoveryParticipant, double> roles)
         {
             CollectionsMarshal.GetValueRefOrAddDefault(roles, new RecoveryParticipant(Stat.ActingPrimary, false), out _) += work;
             int[] lacking = [.. Stat.Up.Where(osd => !Stat.CompleteReplicas.Contains(osd))];

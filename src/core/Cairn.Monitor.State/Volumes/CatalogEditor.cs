@@ -145,7 +145,7 @@ internal sealed class CatalogEditor : CatalogView
 
         if (users.Length > 0)
         {
-            Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "disconnect the users of a volume");
+            Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "disconnect a volume's clients");
             Reply.Evicted += (uint)users.Length;
         }
     }

@@ -79,7 +79,7 @@ public sealed record VolumeCatalog
             ? catalog.WithPool(pool, static p => p with { IsLoaded = false, IsMigrating = false })
             : catalog.WithoutPool(pool));
 
-    private static ImmutableSortedDictionary<T, ImmutableSortedSet<VolumeKey>> Link<T>(
+    private static ImmutableSortedDictionary<T, ImmutableSortedSet<VolumeKey>> UpdateIndex<T>(
         ImmutableSortedDictionary<T, ImmutableSortedSet<VolumeKey>> index, T key, VolumeKey volume, bool isAdded)
         where T : notnull
     {
@@ -100,18 +100,18 @@ public sealed record VolumeCatalog
     private VolumeCatalog Index(CatalogVolume? volume, bool isAdded)
     {
         VolumeCatalog next = volume?.Record.Parent is { } parent
-            ? this with { Children = Link(Children, (new VolumeKey(parent.Pool, parent.Id), parent.Snapshot), volume.Key, isAdded) }
+            ? this with { Children = UpdateIndex(Children, (new VolumeKey(parent.Pool, parent.Id), parent.Snapshot), volume.Key, isAdded) }
             : this;
         foreach (Maps.Volumes.VolumeHandle handle in volume?.Handles ?? [])
         {
             next = handle.Lapsed ? next with { TombstoneCounts = Count(next.TombstoneCounts, handle.Entity, isAdded) } : next with
             {
-                Sessions = Link(next.Sessions, VolumeSession.Of(handle), volume!.Key, isAdded),
+                Sessions = UpdateIndex(next.Sessions, VolumeSession.Of(handle), volume!.Key, isAdded),
                 HandleCounts = Count(next.HandleCounts, handle.Entity, isAdded),
             };
         }
 
         return (volume?.Handles ?? []).Where(static h => h.ExportName.Length > 0)
-            .Aggregate(next, (catalog, h) => catalog with { Exports = Link(catalog.Exports, h.ExportName, volume!.Key, isAdded) });
+            .Aggregate(next, (catalog, h) => catalog with { Exports = UpdateIndex(catalog.Exports, h.ExportName, volume!.Key, isAdded) });
     }
 }

@@ -70,7 +70,7 @@ internal static class VolumeLockHandler
                 editor.SetLock(state with { PreviousServers = state.PreviousServers.RemoveAll(static s => s.IsTakenOver) });
             }
 
-            return $"volume '{path}' is not locked; its former clients are now allowed to reconnect";
+            return $"volume '{path}' was not locked; previously fenced clients can now reconnect";
         }
 
         editor.FenceWriters(volume, static _ => true);

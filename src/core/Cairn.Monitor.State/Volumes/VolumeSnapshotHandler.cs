@@ -102,7 +102,7 @@ internal static class VolumeSnapshotHandler
                 volume, static (v, s) => v.WithSnapshot(s, static r => r.Scheduled = true)));
             editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.Remove(id) });
             return $"stopped the snapshot schedule of volume '{editor.GetPath(volume)}'; "
-                + "its snapshots are kept until they expire under a new schedule";
+                + "existing snapshots are kept, but a future schedule may remove them";
         }
 
         editor.RequireSnapshotCapacity(old is null ? [volume.Pool] : []);

@@ -85,7 +85,7 @@ public sealed record CompareExtentOp(ulong Offset, ReadOnlyMemory<byte> Data) : 
 /// Returns the allocated ranges of the object's data, at 4 KiB granularity (see <see cref="StoredRange"/>). All other ranges read as
 /// zeroes.
 /// </summary>
-public sealed record MapExtentsOp(ulong Offset, ulong Length) : ObjectOp
+public sealed record ListExtentsOp(ulong Offset, ulong Length) : ObjectOp
 {
     public override string Kind => "map-data";
 
@@ -97,10 +97,10 @@ public sealed record MapExtentsOp(ulong Offset, ulong Length) : ObjectOp
 }
 
 /// <summary>
-/// Returns the ranges that may have changed since a snapshot, in the same format as <see cref="MapExtentsOp"/>. If the object did not exist
-/// in the snapshot, the entire object is returned as changed.
+/// Returns the ranges that may have changed since a snapshot, in the same format as <see cref="ListExtentsOp"/>. If the object did not
+/// exist in the snapshot, the entire object is returned as changed.
 /// </summary>
-public sealed record MapChangedExtentsOp(ulong Since, ulong Offset, ulong Length) : ObjectOp
+public sealed record ListChangedExtentsOp(ulong Since, ulong Offset, ulong Length) : ObjectOp
 {
     public override string Kind => "map-changes";
 

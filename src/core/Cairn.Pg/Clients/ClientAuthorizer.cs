@@ -39,7 +39,7 @@ public static class ClientAuthorizer
         }
 
         if (VolumeDirectory.IsDirectory(written.Namespace, written.Name) && !client.Entity.StartsWith("mon.", StringComparison.Ordinal)
-            && IsDirectoryReserved(map, client, op))
+            && IsVolumeDirectoryReserved(map, client, op))
         {
             return CreateRejection(
                 op, OpStatus.PermissionDenied, "only the monitors can write the volume directory; upgrade this client to manage volumes");
@@ -54,7 +54,7 @@ public static class ClientAuthorizer
     /// In a pool that has never had a volume, an application may use the name for an ordinary object. A host that is limited to volumes may
     /// not, and a client of an older release must not create a volume that the monitors would never load.
     /// </summary>
-    private static bool IsDirectoryReserved(OsdMap map, ClientPermissions client, OsdOp op) =>
+    private static bool IsVolumeDirectoryReserved(OsdMap map, ClientPermissions client, OsdOp op) =>
         map.Pools.GetValueOrDefault(op.Pg.Pool) is { } pool && (pool.Flags.HasFlag(PoolFlags.VolumeCatalog) || (map.VolumeFences is not null
             && (!client.GetCaps(map).Allows(Access.Write, pool.Name, "", VolumeDirectory.ObjectName + "~")
                 || op.Steps.OfType<OmapSetOp>().SelectMany(static s => s.Values)

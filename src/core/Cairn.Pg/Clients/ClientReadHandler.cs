@@ -169,7 +169,7 @@ internal sealed class ClientReadHandler(
                 ListObjectsOp list => (list.Namespace, list.Snapshot, 0ul),
                 FindObjectsOp find => ((string?)find.Namespace, find.Snapshot, 0ul),
                 ListChangedObjectsOp list => (list.Namespace, list.Snapshot, list.Since),
-                MapChangedExtentsOp map => (op.Object!.Namespace, at, map.Since),
+                ListChangedExtentsOp map => (op.Object!.Namespace, at, map.Since),
                 _ => (op.Object?.Namespace, at, 0ul),
             };
             if (snapshot == ObjectId.Head && since == 0)

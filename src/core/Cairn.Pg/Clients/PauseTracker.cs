@@ -93,7 +93,7 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
 
     private bool IsPaused(WaitingOp op, ulong newest)
     {
-        string ns = StripesNamespace.GetParentNamespace(op.Op.Object!.Namespace);
+        string ns = StripeNamespace.GetParentNamespace(op.Op.Object!.Namespace);
         return _active.Exists(p => p.Name.Version <= newest && p.Namespaces.Contains(ns));
     }
 

@@ -35,7 +35,7 @@ public sealed class PgRegistry<THost>(
     private readonly Dictionary<PgId, THost> _pgs = [];
     private readonly PgFactory _factory = new(environment, findMap);
     private readonly Queue<(PgId Pg, PgConstructor Create)> _toCreate = new();
-    private readonly PgMapAdvancer<THost> _advancer = new(environment.Whoami, findMap);
+    private readonly OsdMapAdvanceHandler<THost> _advancer = new(environment.Whoami, findMap);
     private readonly Queue<HostingEffect> _effects = new();
     private readonly PendingItemQueue _pending = new();
     private readonly AbsentPgTracker _absent = new();

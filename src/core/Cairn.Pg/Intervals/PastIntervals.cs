@@ -68,7 +68,7 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
             }
         }
 
-        Invariant.Require(tracker is not null, $"no map contains the pool of pg {pg}");
+        Invariant.Require(tracker is not null, $"the pool for pg {pg} does not exist in any OSD map epoch");
         return (past, tracker.UpdateHistory(history));
     }
 }

@@ -21,9 +21,9 @@ internal static class ReadStepExecutor
         {
             case ReadOp s:
                 return Read(s, context, ref result);
-            case MapExtentsOp s:
+            case ListExtentsOp s:
                 return MapAllocatedRanges(s, context, ref result);
-            case MapChangedExtentsOp s:
+            case ListChangedExtentsOp s:
                 return MapChangedRanges(s, context, ref result);
             case StatOp:
                 result = new StepResult(OpStatus.Ok) { Stat = context.Stat };
@@ -72,7 +72,7 @@ internal static class ReadStepExecutor
         return null;
     }
 
-    private static OpError? MapAllocatedRanges(MapExtentsOp step, OpContext context, ref StepResult result)
+    private static OpError? MapAllocatedRanges(ListExtentsOp step, OpContext context, ref StepResult result)
     {
         if (context.Object.Mutations.Count > 0)
         {
@@ -84,7 +84,7 @@ internal static class ReadStepExecutor
         return context.ReserveReplyBytes(ranges.Length);
     }
 
-    private static OpError? MapChangedRanges(MapChangedExtentsOp step, OpContext context, ref StepResult result)
+    private static OpError? MapChangedRanges(ListChangedExtentsOp step, OpContext context, ref StepResult result)
     {
         if (context.Object.Mutations.Count > 0)
         {

@@ -147,7 +147,7 @@ internal sealed class Scrubber(
         {
             Inconsistencies = [.. Inconsistencies.Where(i => i.ErrorsByOsd.Keys.Any(o => left.ByOsd.Any(c => c.Osd == o)))];
             SaveFindings(left);
-            SendFindings(left);
+            SendScrubErrors(left);
         }
     }
 
@@ -155,7 +155,7 @@ internal sealed class Scrubber(
     {
         if (ErrorCount > 0)
         {
-            SendFindings(findings);
+            SendScrubErrors(findings);
         }
     }
 
@@ -472,11 +472,11 @@ internal sealed class Scrubber(
         Inconsistencies = [.. Inconsistencies.Except(_repairing)];
         _repairing = [];
         SaveFindings(BuildFindings(isDeep: true, findings.ScrubUnixMs));
-        SendFindings(findings);
+        SendScrubErrors(findings);
         pg.MarkStatsDirty();
     }
 
-    private void SendFindings(ScrubFindings found)
+    private void SendScrubErrors(ScrubFindings found)
     {
         foreach (OsdId osd in pg.Replicas)
         {

@@ -191,7 +191,7 @@ internal sealed class MonitorDaemon(
             _logger)
         {
             GetRefusalReasonAsync = historyGuard.GetRefusalReasonAsync,
-            ResolvesRefusal = historyGuard.IsLostHistoryDiscardedBy,
+            ResolvesRefusal = historyGuard.IsHistoryLossAcceptedBy,
             WaitForStableMembershipAsync = node.WaitForStableMembershipAsync,
             Name = identity.Name.ToString(),
         };

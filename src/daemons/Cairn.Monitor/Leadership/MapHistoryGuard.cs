@@ -125,7 +125,7 @@ internal sealed class MapHistoryGuard(
     }
 
     /// <inheritdoc cref="LostHistory.IsDiscardedBy"/>
-    public bool IsLostHistoryDiscardedBy(Change change) => LostHistory?.IsDiscardedBy(change) == true;
+    public bool IsHistoryLossAcceptedBy(Change change) => LostHistory?.IsDiscardedBy(change) == true;
 
     /// <summary>Queries OSDs for their newest map. Completes when at least half of them have replied or reported, or on timeout.</summary>
     private async Task QueryNewestMapAsync()

@@ -77,7 +77,7 @@ internal static class NbdCommandLine
 
     private static readonly Option<bool> Json = new("--json")
     {
-        Description = "Print the listening addresses as JSON once the server is ready, and a fatal error as JSON too.",
+        Description = "Print the listening addresses as JSON when the server is ready. Fatal errors are also printed as JSON.",
     };
 
     public static RootCommand Build()

@@ -209,7 +209,7 @@ internal sealed class ExportManager(
         {
             if (TryAddReference(GetKey(info, mode), out Export? existing))
             {
-                if (await CanJoinAsync(existing!, isNewClient).ConfigureAwait(false))
+                if (await TryReuseExportAsync(existing!, isNewClient).ConfigureAwait(false))
                 {
                     return existing!;
                 }
@@ -239,7 +239,7 @@ internal sealed class ExportManager(
 
     /// <summary>Brings an open export up to date for a new client. If the client cannot use it, its reference is dropped.</summary>
     /// <returns>False if the export's handle has become invalid, so that the volume has to be opened again.</returns>
-    private async Task<bool> CanJoinAsync(Export export, Func<bool>? isNewClient)
+    private async Task<bool> TryReuseExportAsync(Export export, Func<bool>? isNewClient)
     {
         if (export.ResumeRefusal is { } refusal && isNewClient?.Invoke() != true)
         {

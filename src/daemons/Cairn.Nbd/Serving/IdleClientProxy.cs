@@ -27,7 +27,7 @@ internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry r
         {
             try
             {
-                await HoldAsync(stopping).ConfigureAwait(false);
+                await KeepVolumeOpenAsync(stopping).ConfigureAwait(false);
                 break;
             }
             catch (Exception e) when (e is CairnException or ExportException or OperationCanceledException)
@@ -57,7 +57,7 @@ internal sealed class IdleClientProxy(ExportManager exports, ReconnectRegistry r
             && registry.FindInterrupted(binding.Process, binding.Name) is not null;
     }
 
-    private async Task HoldAsync(CancellationToken stopping)
+    private async Task KeepVolumeOpenAsync(CancellationToken stopping)
     {
         Export export = await exports.OpenAsync(binding.Name, null, static () => false, binding, stopping).ConfigureAwait(false);
         VolumeClient client = exports.WriterAdmissionPolicy.Register(

@@ -94,7 +94,8 @@ internal static class ListenerSocketFactory
         isRoot ? "/run/cairn.sock" // Not the service's socket, or the service could not start while this server runs.
         : getVariable("XDG_RUNTIME_DIR") is { Length: > 0 } runtime ? Path.Combine(runtime, "cairn.sock")
         : getVariable("HOME") is { Length: > 0 } home ? Path.Combine(home, ".cairn.sock")
-        : throw new ConfigException(ErrorCode.Usage, "cannot choose a socket: neither XDG_RUNTIME_DIR nor HOME is set; use --socket PATH");
+        : throw new ConfigException(
+            ErrorCode.Usage, "cannot determine the default socket path: neither XDG_RUNTIME_DIR nor HOME is set; use --socket PATH");
 
     /// <exception cref="IOException">The address cannot be bound.</exception>
     public static async Task<Socket> ListenTcpAsync(HostPort address, CancellationToken cancellationToken)

@@ -153,7 +153,7 @@ internal sealed class RequestDispatcher(
         bool isCostly = op.Object is null || op.Steps.Count > MaxSimpleSteps;
         for (int i = 0; i < op.Steps.Count && !isCostly; i++)
         {
-            isCostly = op.Steps[i] is OmapGetRangeOp or OmapGetKeysOp or GetXattrsOp or MapExtentsOp or MapChangedExtentsOp;
+            isCostly = op.Steps[i] is OmapGetRangeOp or OmapGetKeysOp or GetXattrsOp or ListExtentsOp or ListChangedExtentsOp;
         }
 
         return isCostly;

@@ -206,11 +206,11 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         }
         else
         {
-            _ = SendQueueAsync();
+            _ = DrainSendQueueAsync();
         }
     }
 
-    void IThreadPoolWorkItem.Execute() => _ = SendQueueAsync();
+    void IThreadPoolWorkItem.Execute() => _ = DrainSendQueueAsync();
 
     /// <summary>
     /// Moves receiving to another event loop. This has no effect in secure mode, where connections do not use an event loop.
@@ -345,7 +345,7 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     }
 
     /// <summary>Sends until the queue is empty. Only the thread that set <see cref="_isSending"/> may call this.</summary>
-    private async Task SendQueueAsync()
+    private async Task DrainSendQueueAsync()
     {
         try
         {

@@ -35,17 +35,17 @@ internal static unsafe class Straw2Kernel
         {
             if (Vector512.IsHardwareAccelerated)
             {
-                Run512(b, maxSize, idTable, reciprocalTable, distances);
+                ComputeDistances512(b, maxSize, idTable, reciprocalTable, distances);
             }
             else
             {
-                Run256(b, 0, maxSize, idTable, reciprocalTable, distances);
-                Run256(b, Vector256<int>.Count, maxSize, idTable, reciprocalTable, distances);
+                ComputeDistances256(b, 0, maxSize, idTable, reciprocalTable, distances);
+                ComputeDistances256(b, Vector256<int>.Count, maxSize, idTable, reciprocalTable, distances);
             }
         }
     }
 
-    private static void Run512(Straw2Batch* b, int maxSize, int* ids, float* reciprocals, float* distances)
+    private static void ComputeDistances512(Straw2Batch* b, int maxSize, int* ids, float* reciprocals, float* distances)
     {
         Vector512<uint> x = Vector512.Load((uint*)&b->X);
         Vector512<uint> r = Vector512.Load((uint*)&b->R);
@@ -77,7 +77,7 @@ internal static unsafe class Straw2Kernel
         secondDraw.Store((float*)&b->SecondDraw);
     }
 
-    private static void Run256(Straw2Batch* b, int lane, int maxSize, int* ids, float* reciprocals, float* distances)
+    private static void ComputeDistances256(Straw2Batch* b, int lane, int maxSize, int* ids, float* reciprocals, float* distances)
     {
         Vector256<uint> x = Vector256.Load((uint*)&b->X + lane);
         Vector256<uint> r = Vector256.Load((uint*)&b->R + lane);

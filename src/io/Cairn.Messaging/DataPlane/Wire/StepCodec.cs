@@ -33,14 +33,14 @@ internal static class StepCodec
         CompareXattrOp s => new(Code.CompareXattr) { Name = s.Name, Comparison = s.Comparison, Data = s.Value },
         CompareExtentOp s => new(Code.CompareExtent) { Offset = s.Offset, Data = s.Data },
         OmapCompareOp s => new(Code.OmapCompare) { Name = s.Key, Comparison = s.Comparison, Data = s.Value },
-        MapExtentsOp s => new(Code.MapData) { Offset = s.Offset, Length = s.Length },
+        ListExtentsOp s => new(Code.MapData) { Offset = s.Offset, Length = s.Length },
         FindObjectsOp s => new(Code.FindObjects) { Name = s.Namespace, Keys = s.ObjectNames, Snapshot = NullIfHead(s.Snapshot) },
         ListObjectsOp s => new(Code.ListObjects) { After = s.After, Max = s.Max, Name = s.Namespace, Snapshot = NullIfHead(s.Snapshot) },
         ListChangedObjectsOp s => new(Code.ListChanged)
         {
             After = s.After, Max = s.Max, Name = s.Namespace, Since = s.Since, Snapshot = NullIfHead(s.Snapshot),
         },
-        MapChangedExtentsOp s => new(Code.MapChanges) { Since = s.Since, Offset = s.Offset, Length = s.Length },
+        ListChangedExtentsOp s => new(Code.MapChanges) { Since = s.Since, Offset = s.Offset, Length = s.Length },
         RollbackOp s => new(Code.Restore) { Snapshot = s.Snapshot },
         PauseOp s => new(Code.Pause) { Keys = s.PausedNamespaces },
         ResumeOp s => new(Code.Resume) { Keys = s.PausedNamespaces, VersionEpoch = s.Pause.Epoch.Value, Version = s.Pause.Version },
@@ -72,13 +72,13 @@ internal static class StepCodec
         Code.CompareXattr => new CompareXattrOp(RequireName(fields), RequireComparison(fields), fields.Data),
         Code.CompareExtent => new CompareExtentOp(fields.Offset, fields.Data),
         Code.OmapCompare => new OmapCompareOp(RequireName(fields), RequireComparison(fields), fields.Data),
-        Code.MapData => new MapExtentsOp(fields.Offset, fields.Length),
+        Code.MapData => new ListExtentsOp(fields.Offset, fields.Length),
         Code.FindObjects => new FindObjectsOp(RequireName(fields), fields.Keys ?? []) { Snapshot = fields.Snapshot ?? ObjectId.Head },
         Code.ListObjects => new ListObjectsOp(fields.After, fields.Max, fields.Name) { Snapshot = fields.Snapshot ?? ObjectId.Head },
         Code.ListChanged =>
             new ListChangedObjectsOp(
                 fields.After, fields.Max, RequireName(fields), RequireStartSnapshot(fields), fields.Snapshot ?? ObjectId.Head),
-        Code.MapChanges => new MapChangedExtentsOp(RequireStartSnapshot(fields), fields.Offset, fields.Length),
+        Code.MapChanges => new ListChangedExtentsOp(RequireStartSnapshot(fields), fields.Offset, fields.Length),
         Code.Restore => new RollbackOp(fields.Snapshot ?? throw new FrameFormatException($"{fields.Code} step has no snapshot")),
         Code.Pause => new PauseOp(fields.Keys ?? []),
         Code.Resume => new ResumeOp(fields.Keys ?? [], new Eversion(new Epoch(fields.VersionEpoch), fields.Version)),
@@ -91,7 +91,7 @@ internal static class StepCodec
         fields.Since ?? throw new FrameFormatException($"{fields.Code} step has no starting snapshot");
 
     private static string RequireName(in OpStepFields fields) =>
-        fields.Name ?? throw new FrameFormatException($"{fields.Code} step has no name");
+        fields.Name ?? throw new FrameFormatException($"{fields.Code} step is missing its name field");
 
     private static IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> RequireEntries(in OpStepFields fields) =>
         fields.Entries

@@ -3,7 +3,7 @@ namespace Cairn.Maps;
 /// <summary>
 /// The companion namespace that stores all underlying objects of a striped object except the first, so that they do not appear in listings.
 /// </summary>
-public static class StripesNamespace
+public static class StripeNamespace
 {
     private const string Suffix = ".stripes";
 

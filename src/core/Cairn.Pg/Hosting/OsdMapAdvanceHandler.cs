@@ -10,7 +10,7 @@ namespace Cairn.Pg.Hosting;
 /// not seen, then the store's fullness, then <c>ActMap</c>.
 /// </summary>
 /// <param name="findMap">Returns the cached map of an epoch, or null if the OSD does not have it.</param>
-internal sealed class PgMapAdvancer<THost>(OsdId whoami, Func<Epoch, OsdMap?> findMap)
+internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdMap?> findMap)
     where THost : HostedPg
 {
     private static readonly ActMap ActMapInput = new();
@@ -75,7 +75,7 @@ internal sealed class PgMapAdvancer<THost>(OsdId whoami, Func<Epoch, OsdMap?> fi
         if (pg.DeliveredEpoch < map.Epoch)
         {
             OsdMap? next = findMap(pg.DeliveredEpoch.Next);
-            Invariant.Require(next is not null, $"the maps after {pg.DeliveredEpoch} must be cached for pg {pg.Group.Id}");
+            Invariant.Require(next is not null, $"cannot advance pg {pg.Group.Id}: the OSD maps after {pg.DeliveredEpoch} are not cached");
             pg.DeliveredEpoch = next.Epoch;
             return new MapAdvanced(next);
         }
