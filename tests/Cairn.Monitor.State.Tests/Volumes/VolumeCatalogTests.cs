@@ -299,6 +299,47 @@ public sealed class VolumeCatalogTests
     }
 
     [Fact]
+    public void A_client_with_too_many_tombstones_is_refused_instead_of_losing_new_ones()
+    {
+        Change[] Batch(IEnumerable<int> numbers, Func<int, VolumeCommand> create) =>
+        [
+            .. numbers.Select(i => _world.World.Change(new Command
+            {
+                Volume = new(create(i)) { Client = new() { Id = 9 }, Handle = (ulong)i + 1, Volumes = { GetTarget($"v{i / 8}") } },
+            })),
+        ];
+        _world.World.Apply(Batch(Enumerable.Range(0, 6250).Select(i => 8 * i), static _ => new() { Create = new() { Size = Size } }));
+        Assert.All(Enumerable.Range(0, 50_000).Chunk(500), batch =>
+            _world.World.Apply(Batch(batch, static i => new() { Open = new VolumeOpen { Endpoint = $"{i % 8}" } })));
+        _world.World.Apply(new Change { HandlesExpired = new HandlesExpired { Entity = Caller.Admin.Entity, Client = 9 } });
+
+        ResultAssert.Is(ErrorCode.LimitExceeded, _world.Run("v", new() { Open = new VolumeOpen { Endpoint = "0" } }), "break-lock");
+        Ok(_world.Run("v0", new() { Open = new VolumeOpen { Endpoint = "0", Resuming = true } }));
+        Ok(_world.Run("v", new() { Open = new VolumeOpen { Endpoint = "0" } }));
+    }
+
+    [Fact]
+    public void The_size_of_a_catalog_follows_its_snapshots()
+    {
+        Assert.All(["a", "long", "longer"], name => Ok(_world.Snapshot("v", name)));
+        Ok(_world.RemoveSnapshot("v", "long"));
+        CatalogVolume volume = _world["v"];
+        Assert.Equal(volume.Record.CalculateSize() + volume.Snapshots.Values.Sum(s => s.CalculateSize()), _world.Catalog.Pools[Vms].Bytes);
+    }
+
+    [Fact]
+    public void A_heartbeat_reply_is_bounded_however_often_it_names_a_large_record()
+    {
+        var labels = Enumerable.Range(0, 32).Select(i => new Maps.Wire.Option { Name = $"{i}", Value = new('x', 255) });
+        Ok(_world.Update("v", new VolumeUpdate { Labels = { labels } }));
+        ulong opened = Ok(_world.Open("v", Guest)).OpenedVersion;
+        VolumeTarget target = new() { Pool = Vms, Id = _world["v"].Record.Id };
+        HandleReport report = new() { Number = _world["v"].Handles[0].Number, Volume = target, OpenedVersion = opened };
+        VolumeReply reply = Ok(_world.Run(new() { Heartbeat = new() { Handles = { Enumerable.Repeat(report, 2000) } } }, Guest));
+        Assert.InRange(reply.CalculateSize(), 1 << 20, 2 << 20);
+    }
+
+    [Fact]
     public void A_client_does_not_learn_the_names_of_ancestors_that_it_may_not_read()
     {
         Ok(_world.Create("gold/hidden"));

@@ -14,9 +14,7 @@ namespace Cairn.Monitor.State.Volumes;
 /// </summary>
 internal sealed class CatalogEditor : CatalogView
 {
-    /// <summary>Both limits are per entity, so that one client cannot displace the tombstones of another.</summary>
-    private const int MaxTombstones = 50_000;
-
+    /// <summary>The limit is per entity, so that one client cannot displace the tombstones of another.</summary>
     private const int MaxTombstonesPerVolume = 32;
 
     private CatalogEditor(Draft draft, string entity)
@@ -112,7 +110,6 @@ internal sealed class CatalogEditor : CatalogView
         VolumeHandle[] dropped = [.. volume.Handles.Where(predicate)];
         VolumeHandle[] kept = [.. volume.Handles.Where(h => !predicate(h))];
         IEnumerable<VolumeHandle> tombstones = dropped.Where(h => mayReconnect && h is { Snapshot: 0, Endpoint.Length: > 0 })
-            .Where(h => h.Lapsed || Catalog.TombstoneCounts.GetValueOrDefault(h.Entity) < MaxTombstones)
             .Select(static h => new VolumeHandle(h) { Lapsed = true })
             .Concat(kept.Where(static h => h.Lapsed)).GroupBy(static h => h.Entity)
             .SelectMany(static own => own.DistinctBy(static h => h.Endpoint).Take(MaxTombstonesPerVolume));
@@ -216,7 +213,7 @@ internal sealed class CatalogEditor : CatalogView
         }
 
         Map = SnapshotHandler.Remove(Draft, Map, volume.Key.Namespace, snapshots);
-        return Prune(Put(volume with { Snapshots = volume.Snapshots.RemoveRange(snapshots) }));
+        return Prune(Put(volume.WithoutSnapshots(snapshots)));
     }
 
     /// <summary>Drops the sizes of removed snapshots, and the parent link if only those snapshots needed it.</summary>

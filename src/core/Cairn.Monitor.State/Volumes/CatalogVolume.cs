@@ -9,7 +9,7 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
     public VolumeKey Key => new(Pool, Record.Id);
 
     /// <summary>The snapshots that have metadata, by ID. The map determines which snapshots exist.</summary>
-    public ImmutableSortedDictionary<ulong, SnapshotRecord> Snapshots { get; init; } =
+    public ImmutableSortedDictionary<ulong, SnapshotRecord> Snapshots { get; private init; } =
         ImmutableSortedDictionary<ulong, SnapshotRecord>.Empty;
 
     public ImmutableArray<VolumeHandle> Handles { get; init; } = [];
@@ -17,9 +17,15 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
     /// <summary>The handles that count as open.</summary>
     public IEnumerable<VolumeHandle> LiveHandles => Handles.Where(static h => !h.Lapsed);
 
+    /// <summary>The encoded size of the volume's record and of its snapshot records.</summary>
+    public long Bytes => Record.CalculateSize() + SnapshotBytes;
+
+    private long SnapshotBytes { get; init; }
+
     public static CatalogVolume FromWire(VolumeState wire) => new(wire.Pool, wire.Record)
     {
         Snapshots = wire.Snapshots.ToImmutableSortedDictionary(static s => s.Snapshot, static s => s),
+        SnapshotBytes = wire.Snapshots.Sum(GetBytes),
         Handles = [.. wire.Handles],
     };
 
@@ -31,6 +37,15 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
     {
         SnapshotRecord record = GetSnapshot(id).Clone();
         change(record);
-        return this with { Snapshots = Snapshots.SetItem(id, record) };
+        long added = GetBytes(record) - GetBytes(Snapshots.GetValueOrDefault(id));
+        return this with { Snapshots = Snapshots.SetItem(id, record), SnapshotBytes = SnapshotBytes + added };
     }
+
+    public CatalogVolume WithoutSnapshots(IReadOnlyCollection<ulong> ids) => this with
+    {
+        Snapshots = Snapshots.RemoveRange(ids),
+        SnapshotBytes = SnapshotBytes - ids.Distinct().Sum(id => GetBytes(Snapshots.GetValueOrDefault(id))),
+    };
+
+    private static long GetBytes(SnapshotRecord? snapshot) => snapshot?.CalculateSize() ?? 0;
 }

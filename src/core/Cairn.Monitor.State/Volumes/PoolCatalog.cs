@@ -77,7 +77,7 @@ public sealed record PoolCatalog
         return next with
         {
             Version = Version + 1,
-            Bytes = Bytes + GetBytes(volume) - GetBytes(old),
+            Bytes = Bytes + (volume?.Bytes ?? 0) - (old?.Bytes ?? 0),
             Journal = (Journal.Count < MaxJournalEntries ? Journal : Journal.RemoveAt(0)).Add(id),
             Names = after is { Trash: null } ? names.Add(after.Name, id) : names,
             Trash = after?.Trash is { } added ? trash.Add((added.PurgeAtMs, id)) : trash,
@@ -89,9 +89,6 @@ public sealed record PoolCatalog
 
     /// <summary>Sets the version after volumes have been loaded, which the journal does not describe.</summary>
     internal PoolCatalog WithVersion(ulong version) => this with { Version = version, Journal = [] };
-
-    private static long GetBytes(CatalogVolume? volume) =>
-        volume is null ? 0 : volume.Record.CalculateSize() + volume.Snapshots.Values.Sum(static s => (long)s.CalculateSize());
 
     private static SortedDictionary<string, byte[]?> Compare(
         IEnumerable<KeyValuePair<string, byte[]>> before, IEnumerable<KeyValuePair<string, byte[]>> after)

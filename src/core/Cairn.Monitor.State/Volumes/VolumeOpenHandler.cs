@@ -13,8 +13,11 @@ namespace Cairn.Monitor.State.Volumes;
 /// </summary>
 internal static class VolumeOpenHandler
 {
-    /// <summary>Both limits are per entity, so that one client cannot keep others from opening a volume.</summary>
+    /// <summary>The limits are per entity, so that one client cannot keep others from opening a volume.</summary>
     private const int MaxHandles = 50_000;
+
+    /// <summary>This is checked when a server opens a volume, because a handle that expires must always leave its tombstone.</summary>
+    private const int MaxTombstones = 50_000;
 
     private const int MaxHandlesPerVolume = 1000;
 
@@ -60,6 +63,12 @@ internal static class VolumeOpenHandler
                 : $"{stale}; restart this client, and if the error persists, run 'cairn volume break-lock {editor.GetPath(volume)}'",
             ErrorCode.VolumeInvalidated);
         volume = editor.DropHandles(volume, h => IsPredecessor(h) || IsSame(editor, command, h));
+        VolumeRefusedException.ThrowIf(
+            open.Endpoint.Length > 0 && editor.Catalog.TombstoneCounts.GetValueOrDefault(editor.Entity) >= MaxTombstones
+                ? $"the servers of {editor.Entity} have left {MaxTombstones} volumes without closing them; "
+                    + "run 'cairn volume break-lock' on those that are no longer used"
+                : null,
+            ErrorCode.LimitExceeded);
         Register(editor, command, volume, handle, open.HasOpenedVersion ? open.OpenedVersion : null);
         return "";
     }

@@ -19,6 +19,8 @@ public sealed class VolumeService
     /// <summary>Job handles expire sooner, so that a killed command can be rerun promptly. A slow job registers its handle again.</summary>
     public const long JobTimeoutMs = 6_000;
 
+    internal const int MaxReplyBytes = 32 << 20;
+
     /// <summary>If this monitor was suspended or was not the leader for this long, missing heartbeats do not imply dead clients.</summary>
     private const long MaxTickGapMs = 3_000;
 
@@ -26,7 +28,6 @@ public sealed class VolumeService
     private const int PageBytes = 256 << 10;
 
     private const int MaxReasonLength = 300;
-    private const int MaxReplyBytes = 32 << 20;
     private const int MaxHeartbeatBytes = 1 << 20;
 
     private readonly SortedDictionary<VolumeSession, (long SeenMs, Dictionary<VolumeKey, string> Waits)> _sessions = [];
@@ -62,17 +63,23 @@ public sealed class VolumeService
             ? command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id))
             : command.Volumes.Take(1).Select(t => new VolumeKey(t.Pool, reply.Id));
         result = result.Clone();
-        try
+        long bytes = 0;
+        foreach (CatalogVolume volume in keys.Select(state.Volumes.Find).OfType<CatalogVolume>()
+            .Where(v => view.Allows(VolumeAccess.Read, v.Pool, v.Record.Id)).TakeWhile(_ => bytes < MaxReplyBytes))
         {
-            result.Volume.Volumes.AddRange(LimitReply(
-                keys.Select(state.Volumes.Find).OfType<CatalogVolume>().Where(v => view.Allows(VolumeAccess.Read, v.Pool, v.Record.Id))
-                    .Select(v => view.Describe(v, reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot))));
-            return result;
+            VolumeDescription description = view.Describe(volume, reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot);
+            if (command.SnapshotCommit is not null)
+            {
+                // The command has checked that the records fit into a reply, so only a replayed ID can reach the limit.
+                description.Ancestors.Clear();
+                description.Handles.Clear();
+            }
+
+            result.Volume.Volumes.Add(description);
+            bytes += description.CalculateSize();
         }
-        catch (VolumeRefusedException refused)
-        {
-            return refused.Result.ToWire();
-        }
+
+        return result;
     }
 
     public CommandResult Answer(MonitorState state, string entity, VolumeCommand command, long nowMs)

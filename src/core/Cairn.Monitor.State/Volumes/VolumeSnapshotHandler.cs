@@ -48,6 +48,11 @@ internal static class VolumeSnapshotHandler
     {
         string name = command.SnapshotCommit.Name;
         CatalogVolume[] volumes = FindAll(editor, command, VolumeAccess.Use);
+        VolumeRefusedException.ThrowIf(
+            volumes.Sum(static v => (long)v.Record.CalculateSize()) > VolumeService.MaxReplyBytes / 2
+                ? "the records of these volumes are too large for one group snapshot"
+                : null,
+            ErrorCode.LimitExceeded);
         foreach (CatalogVolume volume in volumes)
         {
             VolumeHandle handle = volume.Handles.FirstOrDefault(h => h.OwnsSnapshot && VolumeOpenHandler.IsSame(editor, command, h))

@@ -44,6 +44,11 @@ internal sealed class Proposer(
     /// <summary>A sender may have only one larger command pending, so that it cannot delay others by more than one entry.</summary>
     private const int SmallCommandBytes = 4 << 10;
 
+    /// <summary>The rate at which one sender's large commands may fill the log, whether they succeed or not.</summary>
+    private const double LargeCommandBytesPerSecond = 1 << 20;
+
+    private const double MaxCooldownSeconds = 2;
+
     private readonly ConcurrentDictionary<string, SemaphoreSlim> _largeCommandGates = [];
 
     private readonly Channel<Proposal> _pending = Channel.CreateBounded<Proposal>(
@@ -115,6 +120,8 @@ internal sealed class Proposer(
     {
         await _pending.Writer.WriteAsync(proposal);
         await ((Task)proposal.Result).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        double cooldown = Math.Min(proposal.Change.CalculateSize() / LargeCommandBytesPerSecond, MaxCooldownSeconds);
+        await Task.Delay(TimeSpan.FromSeconds(cooldown), clock.Time);
         gate.Release();
     }
 
