@@ -25,6 +25,9 @@ public static class FeatureLevel
     /// <summary>The monitors own the volume catalog, and pools have identities that are never reused.</summary>
     public const uint VolumeCatalog = 9;
 
+    /// <summary>The monitors run long operations, log every change of an OSD's state, and enforce roles.</summary>
+    public const uint Administration = 10;
+
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = VolumeCatalog;
+    public const uint Latest = Administration;
 }

@@ -60,6 +60,12 @@ public static class FeatureGates
     /// </summary>
     public const uint VolumeCatalog = FeatureLevel.VolumeCatalog;
 
+    /// <summary>
+    /// Long operations are part of the state, and a destructive change is applied only to the state for which its safety was checked. The
+    /// cluster log records every change of an OSD's state. Clients can have roles, and a new CA must be signed by the current one.
+    /// </summary>
+    public const uint Administration = FeatureLevel.Administration;
+
     /// <summary>The highest feature level that this release can apply.</summary>
     public const uint Latest = FeatureLevel.Latest;
 
@@ -72,6 +78,7 @@ public static class FeatureGates
         ClusterLog => "the cluster log",
         Operations => "host maintenance, the PG autoscaler, certificate revocation",
         VolumeCatalog => "the volume catalog",
+        Administration => "draining, replacing and removing OSDs, roles, CA rotation",
         _ => $"the features of level {level}",
     };
 
