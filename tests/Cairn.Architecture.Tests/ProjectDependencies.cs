@@ -26,7 +26,8 @@ internal static class ProjectDependencies
         ["Cairn.Client"] = ["Cairn.Messaging"],
         ["Cairn.Volumes"] = ["Cairn.Client"],
         ["Cairn.Nbd"] = ["Cairn.Volumes", "Cairn.Daemons"],
-        ["Cairn.Cli"] = ["Cairn.Client", "Cairn.Volumes", "Cairn.Hosting", "Cairn.Monitor.State"],
+        ["Cairn.Admin"] = ["Cairn.Client", "Cairn.Volumes", "Cairn.Hosting", "Cairn.Monitor.State"],
+        ["Cairn.Cli"] = ["Cairn.Admin"],
         ["Cairn.App"] = ["Cairn.Cli", "Cairn.Monitor", "Cairn.Nbd", "Cairn.Osd"],
     };
 

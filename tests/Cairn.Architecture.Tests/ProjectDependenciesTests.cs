@@ -37,6 +37,27 @@ public sealed class ProjectDependenciesTests
         ],
         ProjectDependencies.GetAllowedReferences("Cairn.Client").ToArray());
 
+    /// <summary>Without these it can neither send a request nor poll, so a workflow has to go into Cairn.Admin.</summary>
+    [Fact]
+    public void The_command_line_only_parses_and_prints()
+    {
+        CompiledAssembly cli = CompiledAssembly.Load("Cairn.Cli");
+        string[] forbidden =
+            ["Grpc.", "Google.Protobuf", "Cairn.Maps", "Cairn.Messaging", "Cairn.Monitor", "Cairn.Security", "Cairn.Config"];
+        Assert.DoesNotContain(cli.Assemblies, name => forbidden.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal)));
+        Assert.DoesNotContain("Cairn.Client.CairnClient", cli.Types);
+        Assert.DoesNotContain("System.Diagnostics.Process", cli.Types);
+        Assert.DoesNotContain(
+            SourceTree.Files.Where(
+                static f => f.StartsWith("src/", StringComparison.Ordinal) && f.EndsWith(".csproj", StringComparison.Ordinal)),
+            static f => File.ReadAllText(Path.Combine(ProjectFile.Root, f)).Split('"', ';').Contains("Cairn.Cli"));
+        Assert.InRange(
+            SourceTree.Files.Where(static f => f.StartsWith("src/client/Cairn.Cli/", StringComparison.Ordinal))
+                .Sum(static f => File.ReadLines(Path.Combine(ProjectFile.Root, f)).Count()),
+            1,
+            6700);
+    }
+
     [Fact]
     public void Only_the_Linux_project_has_native_imports() => Assert.Equal(
         ["Cairn.Linux"], ProjectDependencies.Direct.Keys.Where(

@@ -1,5 +1,4 @@
-using Cairn.Cli.Config;
-using Cairn.Hosting.Options;
+using Cairn.Admin.Config;
 
 namespace Cairn.Manual;
 
@@ -17,7 +16,7 @@ internal static class OtherPages
             + "cairn(1). In values, $name expands to the daemon's name (osd.3), $id to the part after the dot, $host to the host name, "
             + "and $cluster_dir to the directory that contains this file.");
         page.WriteHeading("Options");
-        foreach (OptionView option in KnownOptions.All.Select(OptionView.From))
+        foreach (OptionDescription option in ConfigAdmin.Describe())
         {
             string[] facts =
             [

@@ -132,7 +132,7 @@ public sealed record CairnClientOptions
         }
     }
 
-    private IEnumerable<KeyValuePair<string, string>> GetOverrides()
+    internal IEnumerable<KeyValuePair<string, string>> GetOverrides()
     {
         Dictionary<string, string> set = new(Settings);
         Set("mon_host", Monitors is null ? null : string.Join(',', Monitors));

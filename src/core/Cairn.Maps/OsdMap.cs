@@ -80,6 +80,9 @@ public sealed partial record OsdMap
     /// </summary>
     public uint GetNextCertGeneration(string entity) => Math.Max(Epoch.Value, Revocations.Generations.GetValueOrDefault(entity));
 
+    public IEnumerable<PgId> EnumeratePgs() =>
+        Pools.Values.SelectMany(static p => Enumerable.Range(0, (int)p.PgNum).Select(seed => new PgId(p.Id, (uint)seed)));
+
     public Pool? FindPool(string name) => Pools.Values.FirstOrDefault(p => p.Name == name);
 
     /// <summary>Returns the pool with this ID, unless it has another identity.</summary>

@@ -3,6 +3,7 @@ using Cairn.Maps;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.History;
+using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Wire;
 
@@ -42,6 +43,11 @@ public sealed record MonitorState
     public ClusterLog Log { get; init; } = ClusterLog.Empty;
 
     public Volumes.VolumeCatalog Volumes { get; init; } = Cairn.Monitor.State.Volumes.VolumeCatalog.Empty;
+
+    public OperationTable Operations { get; init; } = OperationTable.Empty;
+
+    /// <summary>The number of destructive changes that have been applied. See <see cref="Safety.SafetyPolicy"/>.</summary>
+    public ulong SafetyRevision { get; init; }
 
     /// <summary>The crash reports of daemons.</summary>
     public CrashReportStore Crashes { get; init; } = CrashReportStore.Empty;

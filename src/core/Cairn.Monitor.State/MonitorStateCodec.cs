@@ -37,6 +37,7 @@ public static class MonitorStateCodec
                 FeatureLevel = record.FeatureLevel,
                 NoOut = record.NoOut,
                 InMaintenance = record.InMaintenance,
+                Disk = record.Disk,
             });
         }
 
@@ -48,6 +49,8 @@ public static class MonitorStateCodec
         snapshot.Log.AddRange(state.Log.GetRecords());
         snapshot.LogNewest = state.Log.Newest;
         snapshot.Crashes.AddRange(state.Crashes.Reports);
+        snapshot.Operations.AddRange(state.Operations.Records.Values);
+        snapshot.SafetyRevision = state.SafetyRevision;
         state.Volumes.WriteTo(snapshot);
         return snapshot.ToByteArray();
     }
@@ -84,12 +87,15 @@ public static class MonitorStateCodec
                 FeatureLevel = o.FeatureLevel,
                 NoOut = o.NoOut,
                 InMaintenance = o.InMaintenance,
+                Disk = o.Disk,
             }))),
             Commands = snapshot.Commands.Aggregate(CommandResultCache.Empty, (memory, c) => memory.Add(WireGuid.Read(c.Id), c.Result)),
             Config = state.Config.SetItems(snapshot.Config.Select(c => KeyValuePair.Create(new ConfigKey(c.Section, c.Name), c.Value))),
             Mutes = state.Mutes.SetItems(snapshot.Mutes.Select(m => KeyValuePair.Create(m.Code, new HealthMute(m.UntilUnixMs, m.Sticky)))),
             Log = ClusterLog.Restore(snapshot.Log, snapshot.LogNewest),
             Volumes = Volumes.VolumeCatalog.FromWire(snapshot),
+            Operations = new(snapshot.Operations.ToImmutableSortedDictionary(static r => r.Id, static r => r)),
+            SafetyRevision = snapshot.SafetyRevision,
             Crashes = CrashReportStore.Create(snapshot.Crashes),
         };
     }

@@ -1,4 +1,6 @@
 using System.Collections.Immutable;
+using Cairn.Maps;
+using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State;
 
@@ -36,10 +38,13 @@ public sealed record OsdRecord
     /// </summary>
     public bool InMaintenance { get; init; }
 
+    /// <summary>The disk that the OSD last booted from. It identifies the disk to pull after it has disappeared from its host.</summary>
+    public OsdDisk? Disk { get; init; }
+
     public bool Equals(OsdRecord? other) =>
         other is not null && DownSinceUnixMs == other.DownSinceUnixMs && BootDelayedUntilUnixMs == other.BootDelayedUntilUnixMs
         && WeightBeforeOut == other.WeightBeforeOut && Incarnation == other.Incarnation && FeatureLevel == other.FeatureLevel
-        && NoOut == other.NoOut && InMaintenance == other.InMaintenance
+        && NoOut == other.NoOut && InMaintenance == other.InMaintenance && Equals(Disk, other.Disk)
         && FlapDownsUnixMs.AsSpan().SequenceEqual(other.FlapDownsUnixMs.AsSpan());
 
     public override int GetHashCode() => HashCode.Combine(DownSinceUnixMs, BootDelayedUntilUnixMs, Incarnation);

@@ -3,6 +3,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
+using Cairn.Osd.Disks;
 using Cairn.Osd.Heartbeats;
 using Cairn.Osd.Maps;
 using Cairn.Store;
@@ -146,6 +147,7 @@ internal sealed class BootManager(
             Newest = _maps.Newest.ToWire(),
             CrushWeight = Math.Max(0.00001, (double)store.Usage.TotalBytes / (1L << 40)),
             DeviceClass = DeviceClassDetector.Detect(options.DataDirectory),
+            Disk = DiskInventory.Describe(DeviceClassDetector.GetDiskPath(options.DataDirectory)),
             UpdateCrush = true,
             Incarnation = _incarnation + _bootCount++,
             FeatureLevel = FeatureLevel.Latest,

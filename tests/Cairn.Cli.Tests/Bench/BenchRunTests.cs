@@ -1,4 +1,4 @@
-using Cairn.Cli.Bench;
+using Cairn.Admin.Bench;
 
 namespace Cairn.Cli.Tests.Bench;
 

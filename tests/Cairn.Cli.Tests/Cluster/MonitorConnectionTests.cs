@@ -1,11 +1,11 @@
 using System.Net;
 using System.Net.Sockets;
-using Cairn.Cli.Cluster;
+using Cairn.Admin;
+using Cairn.Admin.Connection;
 using Cairn.Cli.Shell;
+using Cairn.Client;
 using Cairn.Common;
-using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
-using Cairn.Messaging.ControlPlane;
 
 namespace Cairn.Cli.Tests.Cluster;
 
@@ -26,8 +26,8 @@ public sealed class MonitorConnectionTests
         string conf = directory.Write(
             "cairn.conf",
             $"[global]\nfsid = {fsid}\nmon_host = {hung.LocalEndpoint}\ntls_dir = {directory.Path}\nrados_mon_op_timeout = 2500ms\n");
-        await using MonitorConnection monitorConnection = new(CairnConfig.Load(conf, "client.admin"), TimeProvider.System);
-        MonitorException e = await Assert.ThrowsAsync<MonitorException>(() => monitorConnection.GetMonStatAsync(CancellationToken.None));
+        await using MonitorConnection monitorConnection = new(CairnClientOptions.FromFile(conf, "client.admin"));
+        AdminException e = await Assert.ThrowsAsync<AdminException>(() => monitorConnection.GetMonStatAsync(CancellationToken.None));
         ErrorAssert.Is(ErrorCode.MonitorUnreachable, e);
     }
 }

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using Cairn.Cli.Dev;
+using Cairn.Admin.Dev;
 using Cairn.Cli.Shell;
 using Cairn.Common;
 using Cairn.Configuration;

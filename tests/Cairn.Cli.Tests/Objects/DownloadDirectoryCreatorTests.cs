@@ -1,4 +1,5 @@
-using Cairn.Cli.Objects;
+using Cairn.Admin;
+using Cairn.Admin.Files;
 using Cairn.Cli.Shell;
 
 namespace Cairn.Cli.Tests.Objects;
@@ -25,7 +26,7 @@ public sealed class DownloadDirectoryCreatorTests
         using TestDirectory root = new();
         using TestDirectory elsewhere = new();
         Directory.CreateSymbolicLink(Path.Combine(root.Path, "link"), elsewhere.Path);
-        Assert.Throws<CliException>(
+        Assert.Throws<AdminException>(
             () => new DownloadDirectoryCreator(root.Path).EnsureDirectory(Path.Combine(root.Path, "link", "below")));
         Assert.Empty(Directory.EnumerateFileSystemEntries(elsewhere.Path));
     }

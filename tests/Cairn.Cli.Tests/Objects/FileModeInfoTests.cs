@@ -1,5 +1,5 @@
 using System.Text;
-using Cairn.Cli.Objects;
+using Cairn.Admin.Files;
 
 namespace Cairn.Cli.Tests.Objects;
 

@@ -1,10 +1,9 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text;
-using Cairn.Cli.Objects;
+using Cairn.Admin.Files;
 using Cairn.Cli.Shell;
 using Cairn.Client;
-using Cairn.Client.Tests.Fakes;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 

@@ -1,4 +1,5 @@
-using Cairn.Cli.Objects;
+using Cairn.Admin;
+using Cairn.Admin.Files;
 using Cairn.Cli.Shell;
 
 namespace Cairn.Cli.Tests.Objects;
@@ -22,5 +23,5 @@ public sealed class TreeDownloadTests
     [InlineData("./a")]
     [InlineData("a\0b")]
     public void A_name_that_could_escape_the_root_is_rejected(string name) =>
-        Assert.Throws<CliException>(() => TreeDownload.GetSafePath("/root", name));
+        Assert.Throws<AdminException>(() => TreeDownload.GetSafePath("/root", name));
 }

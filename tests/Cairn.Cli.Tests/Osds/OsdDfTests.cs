@@ -1,4 +1,5 @@
-using Cairn.Cli.Osds;
+using Cairn.Admin.Osds;
+using Cairn.Cli.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.Wire;
 
@@ -13,8 +14,7 @@ public sealed class OsdDfTests
     public void A_full_OSD_is_marked(bool isFull)
     {
         OsdStat stat = new() { CapacityBytes = 100, UsedBytes = 94, Full = isFull };
-        using StringWriter output = new();
-        OsdDfView.From(new DfReply { Osds = { new DfReply.Types.Osd { Up = true, In = true, Stat = stat } } }).Write(output);
-        Assert.Equal(isFull, output.ToString().Contains("up, full", StringComparison.Ordinal));
+        OsdUsageReport usage = OsdUsageReport.From(new DfReply { Osds = { new DfReply.Types.Osd { Up = true, In = true, Stat = stat } } });
+        Assert.Equal(isFull, OsdCommands.Format(usage).Any(static line => line.Contains("up, full", StringComparison.Ordinal)));
     }
 }

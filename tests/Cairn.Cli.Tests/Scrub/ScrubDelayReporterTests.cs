@@ -1,4 +1,4 @@
-using Cairn.Cli.Scrub;
+using Cairn.Admin.Pgs;
 using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
@@ -24,7 +24,7 @@ public sealed class ScrubDelayReporterTests
     [Fact]
     public async Task A_degraded_PG_is_reported_immediately_and_only_once_with_the_OSD_that_is_down()
     {
-        ScrubDelayReporter reporter = new(_output);
+        ScrubDelayReporter reporter = new(_output.WriteLine);
         PgStat[] waiting = [CreateStat(5, "active+undersized+degraded"), CreateStat(6, "active+clean+scrubbing+deep")];
         await reporter.ReportAsync(waiting, static () => Task.FromResult(Map));
         await reporter.ReportAsync(waiting, static () => Task.FromResult(Map));
@@ -34,7 +34,7 @@ public sealed class ScrubDelayReporterTests
     [Fact]
     public async Task Several_delayed_PGs_are_reported_with_one_example()
     {
-        await new ScrubDelayReporter(_output).ReportAsync(
+        await new ScrubDelayReporter(_output.WriteLine).ReportAsync(
             [CreateStat(5, "peering"), CreateStat(6, "down")], static () => Task.FromResult(Map));
         Assert.Equal("2 PGs will be scrubbed once they are clean (for example, 1.5 is peering); osd.1 is down\n", _output.ToString());
     }

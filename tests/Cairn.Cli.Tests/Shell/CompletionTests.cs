@@ -24,4 +24,18 @@ public sealed class CompletionTests
         Assert.Contains("--format", CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn osd tree --"));
         Assert.DoesNotContain("complete", CompleteCommand.GetCompletions(CommandLine.CreateRootCommand(), "cairn "));
     }
+
+    [Theory]
+    [InlineData("pool set da", "data")]
+    [InlineData("ls -p da", "data")]
+    [InlineData("pool set data min_", "min_size")]
+    [InlineData("osd out osd.0 h1", "h1")]
+    [InlineData("config set osd osd_max_backf", "osd_max_backfills")]
+    [InlineData("pool rename data da", null)]
+    public async Task Names_are_offered_for_the_parameter_at_the_cursor(string line, string? expected)
+    {
+        await using CliFixture world = new();
+        (_, string output, _) = await world.RunAsync("complete", $"cairn --conf {world.ConfPath} {line}");
+        Assert.Equal(expected, output.Split('\n', StringSplitOptions.RemoveEmptyEntries).SingleOrDefault());
+    }
 }

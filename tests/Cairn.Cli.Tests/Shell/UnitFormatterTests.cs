@@ -1,3 +1,4 @@
+using Cairn.Admin;
 using Cairn.Cli.Shell;
 
 namespace Cairn.Cli.Tests.Shell;

@@ -1,4 +1,4 @@
-using Cairn.Cli.Support;
+using Cairn.Admin.Support;
 
 namespace Cairn.Cli.Tests.Support;
 

@@ -1,3 +1,4 @@
+using Cairn.Admin.Files;
 using Cairn.Cli.Volumes;
 using Cairn.Linux;
 

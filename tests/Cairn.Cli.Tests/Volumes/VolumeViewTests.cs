@@ -1,5 +1,4 @@
 using Cairn.Cli.Volumes;
-using Cairn.Cli.Volumes.Snapshots;
 using Cairn.Volumes;
 
 namespace Cairn.Cli.Tests.Volumes;
@@ -19,13 +18,13 @@ public sealed class VolumeViewTests
     [InlineData(VolumeOperation.Shrink, false, "shrink interrupted")]
     public void The_state_shows_whether_an_operation_is_running(VolumeOperation operation, bool isRunning, string expected) =>
         Assert.Equal(
-            expected, VolumeView.GetState(Db with { Operation = operation, Users = isRunning ? [Runner] : [] }, VolumeView.OkState));
+            expected, VolumeView.GetState(new(Db with { Operation = operation, Users = isRunning ? [Runner] : [] }, null)));
 
     [Fact]
     public void The_state_shows_damage_and_a_wait_that_the_map_does_not_explain()
     {
-        Assert.Equal("damaged: no parent", VolumeView.GetState(Db with { Damage = "no parent" }, VolumeView.OkState));
-        Assert.Equal("waiting: an OSD is full", VolumeView.GetState(Db with { WaitReason = "an OSD is full" }, VolumeView.OkState));
+        Assert.Equal("damaged: no parent", VolumeView.GetState(new(Db with { Damage = "no parent" }, null)));
+        Assert.Equal("waiting: an OSD is full", VolumeView.GetState(new(Db with { WaitReason = "an OSD is full" }, null)));
     }
 
     [Theory]
@@ -33,9 +32,8 @@ public sealed class VolumeViewTests
     [InlineData(8192L, "SIZE UNIQUE RETENTION", "4.0 KiB 8.0 KiB manual")]
     public void The_space_of_snapshots_has_a_column_only_if_it_was_counted(long? held, string header, string row)
     {
-        using StringWriter output = new();
-        SnapshotView.WriteTable(output, [SnapshotView.From(Monday, held)]);
-        ErrorAssert.Mentions(string.Join(' ', output.ToString().Split(' ', StringSplitOptions.RemoveEmptyEntries)), header, row);
+        string output = string.Join('\n', SnapshotView.Format([SnapshotView.From(Monday, held)]));
+        ErrorAssert.Mentions(string.Join(' ', output.Split(' ', StringSplitOptions.RemoveEmptyEntries)), header, row);
     }
 
     [Fact]

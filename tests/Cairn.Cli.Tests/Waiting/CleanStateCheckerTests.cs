@@ -1,5 +1,5 @@
 using System.Collections.Immutable;
-using Cairn.Cli.Waiting;
+using Cairn.Admin.Pgs;
 using Cairn.Crush;
 using Cairn.Crush.Editing;
 using Cairn.Maps;

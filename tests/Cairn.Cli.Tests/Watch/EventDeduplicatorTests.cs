@@ -1,4 +1,4 @@
-using Cairn.Cli.Watch;
+using Cairn.Admin.Status;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Cli.Tests.Watch;

@@ -105,6 +105,7 @@ internal static class CephAliases
         ["orch device ls"] = "host disks",
         ["orch osd rm _"] = "osd retire $1",
         ["orch osd rm _ --replace"] = "osd replace $1",
+        ["orch osd rm status"] = "operation ls",
         ["orch ps"] = "versions",
         ["orch upgrade status"] = "versions",
 
@@ -162,7 +163,6 @@ internal static class CephAliases
             "run 'cairn-bootstrap-osd --all' on each host to create OSDs on all available disks; 'cairn host disks' lists the disks",
         ["orch daemon add osd"] = "run 'cairn-bootstrap-osd --block /dev/sdb' on the disk's host to create an OSD",
         ["orch device zap"] = "run 'cairn-zap-disk /dev/sdb' on the disk's host to wipe the disk",
-        ["orch osd rm status"] = "there is no removal queue: 'cairn osd retire' runs in the foreground and reports its progress",
         ["rados"] =
             "use 'cairn put', 'cairn get', 'cairn ls', 'cairn stat' and 'cairn rm' for objects; note that put takes the file name first",
         ["rados bench"] = "use 'cairn bench write -p POOL' to benchmark a pool",

@@ -1,100 +1,90 @@
+using System.Text.Json;
 using System.Text.Json.Serialization;
-using Cairn.Cli.Auth;
-using Cairn.Cli.Balancing;
-using Cairn.Cli.Bench;
-using Cairn.Cli.Config;
-using Cairn.Cli.Crashes;
-using Cairn.Cli.Crush;
-using Cairn.Cli.Dev;
-using Cairn.Cli.Hosts;
-using Cairn.Cli.Log;
-using Cairn.Cli.Objects;
-using Cairn.Cli.Osds;
-using Cairn.Cli.Osds.Crush;
-using Cairn.Cli.Pgs;
-using Cairn.Cli.Pools;
-using Cairn.Cli.Scrub;
-using Cairn.Cli.Status;
-using Cairn.Cli.Support;
-using Cairn.Cli.Top;
+using Cairn.Admin;
+using Cairn.Admin.Auth;
+using Cairn.Admin.Bench;
+using Cairn.Admin.Config;
+using Cairn.Admin.Crush;
+using Cairn.Admin.Dev;
+using Cairn.Admin.Files;
+using Cairn.Admin.Hosts;
+using Cairn.Admin.Monitors;
+using Cairn.Admin.Operations;
+using Cairn.Admin.Osds;
+using Cairn.Admin.Pgs;
+using Cairn.Admin.Pools;
+using Cairn.Admin.Status;
+using Cairn.Admin.Support;
+using Cairn.Cli.Commands;
 using Cairn.Cli.Volumes;
-using Cairn.Cli.Volumes.Snapshots;
-using Cairn.Cli.Waiting;
-using Cairn.Cli.Watch;
 
 namespace Cairn.Cli.Shell;
 
-/// <summary>The types that are printed as JSON. Property names use snake_case, as in Ceph's output.</summary>
-[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower, WriteIndented = false)]
-[JsonSerializable(typeof(AuthView))]
-[JsonSerializable(typeof(CrashView))]
-[JsonSerializable(typeof(IReadOnlyList<CrashView>))]
-[JsonSerializable(typeof(CrushCompareView))]
-[JsonSerializable(typeof(BalancePlanView))]
-[JsonSerializable(typeof(BalancerView))]
+/// <summary>The types that are printed as JSON, including the elements of lists. Property names use snake_case, as in Ceph.</summary>
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower)]
+[JsonSerializable(typeof(BalanceResult))]
+[JsonSerializable(typeof(BalancerStatus))]
 [JsonSerializable(typeof(BenchReport))]
-[JsonSerializable(typeof(CapsView))]
-[JsonSerializable(typeof(CommandResultView))]
-[JsonSerializable(typeof(DevCluster))]
-[JsonSerializable(typeof(DevClusterView))]
-[JsonSerializable(typeof(DfView))]
-[JsonSerializable(typeof(DrainView))]
-[JsonSerializable(typeof(RetireResultView))]
-[JsonSerializable(typeof(IReadOnlyList<HostRow>))]
-[JsonSerializable(typeof(IReadOnlyList<DiskRow>))]
+[JsonSerializable(typeof(CertificateFiles))]
+[JsonSerializable(typeof(ClusterHealth))]
+[JsonSerializable(typeof(ClusterLoad))]
+[JsonSerializable(typeof(ClusterStatus))]
+[JsonSerializable(typeof(ClusterVersions))]
+[JsonSerializable(typeof(CommandOutcome))]
+[JsonSerializable(typeof(CrushCompareView))]
+[JsonSerializable(typeof(DevClusterStatus))]
 [JsonSerializable(typeof(ErrorView))]
-[JsonSerializable(typeof(EventView))]
+[JsonSerializable(typeof(EventInfo))]
+[JsonSerializable(typeof(HistoricOps))]
+[JsonSerializable(typeof(InconsistentPg))]
+[JsonSerializable(typeof(IssuedCertificate))]
+[JsonSerializable(typeof(JoinToken))]
+[JsonSerializable(typeof(JsonElement))]
+[JsonSerializable(typeof(LogRecord))]
 [JsonSerializable(typeof(MarkUnfoundLostView))]
-[JsonSerializable(typeof(HealthView))]
-[JsonSerializable(typeof(InconsistentPgView))]
-[JsonSerializable(typeof(IReadOnlyDictionary<string, string>))]
-[JsonSerializable(typeof(IReadOnlyList<CapsView>))]
-[JsonSerializable(typeof(IReadOnlyList<ConfigView>))]
-[JsonSerializable(typeof(IReadOnlyList<CrushTreeRow>))]
-[JsonSerializable(typeof(IReadOnlyList<ObjectView>))]
-[JsonSerializable(typeof(IReadOnlyList<EffectiveOptionView>))]
-[JsonSerializable(typeof(IReadOnlyList<OptionView>))]
-[JsonSerializable(typeof(IReadOnlyList<OsdTreeRow>))]
-[JsonSerializable(typeof(IReadOnlyList<PgRow>))]
-[JsonSerializable(typeof(IReadOnlyList<string>))]
-[JsonSerializable(typeof(IReadOnlyList<WeightSetView>))]
-[JsonSerializable(typeof(IReadOnlyList<PoolView>))]
-[JsonSerializable(typeof(IReadOnlyList<AutoscaleView>))]
-[JsonSerializable(typeof(MonStatView))]
-[JsonSerializable(typeof(NewOsdView))]
-[JsonSerializable(typeof(ObjectMapView))]
-[JsonSerializable(typeof(ObjectView))]
-[JsonSerializable(typeof(OsdDfView))]
-[JsonSerializable(typeof(OsdDumpView))]
-[JsonSerializable(typeof(OsdOpsView))]
-[JsonSerializable(typeof(HistoricOpsView))]
-[JsonSerializable(typeof(TopView))]
-[JsonSerializable(typeof(SupportBundleView))]
-[JsonSerializable(typeof(OsdPerfView))]
+[JsonSerializable(typeof(MessageView))]
+[JsonSerializable(typeof(NewOsd))]
+[JsonSerializable(typeof(ObjectPlacement))]
+[JsonSerializable(typeof(OsdLatencyReport))]
+[JsonSerializable(typeof(OsdMapInfo))]
+[JsonSerializable(typeof(OsdOps))]
 [JsonSerializable(typeof(OsdStatView))]
-[JsonSerializable(typeof(PgMapView))]
+[JsonSerializable(typeof(OsdUsageReport))]
+[JsonSerializable(typeof(PgPlacement))]
 [JsonSerializable(typeof(PgSummaryView))]
-[JsonSerializable(typeof(LogRecordView))]
+[JsonSerializable(typeof(QuorumStatus))]
 [JsonSerializable(typeof(RemoveResultView))]
-[JsonSerializable(typeof(SafetyView))]
-[JsonSerializable(typeof(ScrubView))]
-[JsonSerializable(typeof(StatusView))]
-[JsonSerializable(typeof(VersionsView))]
-[JsonSerializable(typeof(AttachedVolumeView))]
-[JsonSerializable(typeof(IReadOnlyList<AttachedVolumeView>))]
-[JsonSerializable(typeof(VolumeView))]
+[JsonSerializable(typeof(RestoreResultView))]
+[JsonSerializable(typeof(SafetyCheck))]
+[JsonSerializable(typeof(ScrubResult))]
+[JsonSerializable(typeof(SnapshotScheduleView))]
+[JsonSerializable(typeof(SpaceUsage))]
+[JsonSerializable(typeof(SupportBundle))]
+[JsonSerializable(typeof(TransferView))]
 [JsonSerializable(typeof(VolumeChangeView))]
 [JsonSerializable(typeof(VolumeStatusView))]
 [JsonSerializable(typeof(VolumeTransferView))]
-[JsonSerializable(typeof(MessageView))]
-[JsonSerializable(typeof(IReadOnlyList<VolumeView>))]
-[JsonSerializable(typeof(IReadOnlyList<TrashEntryView>))]
-[JsonSerializable(typeof(IReadOnlyList<SnapshotView>))]
-[JsonSerializable(typeof(IReadOnlyList<DiffExtentView>))]
-[JsonSerializable(typeof(RestoreResultView))]
-[JsonSerializable(typeof(SnapshotScheduleView))]
-[JsonSerializable(typeof(IssueView))]
-[JsonSerializable(typeof(TokenView))]
-[JsonSerializable(typeof(TransferView))]
 [JsonSerializable(typeof(WaitResultView))]
+[JsonSerializable(typeof(IReadOnlyList<AttachedVolumeView>))]
+[JsonSerializable(typeof(IReadOnlyList<AutoscalePlan>))]
+[JsonSerializable(typeof(IReadOnlyList<CentralOption>))]
+[JsonSerializable(typeof(IReadOnlyList<ClientInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<CrashInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<CrushTreeRow>))]
+[JsonSerializable(typeof(IReadOnlyList<DiffExtentView>))]
+[JsonSerializable(typeof(IReadOnlyList<DiskInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<EffectiveOption>))]
+[JsonSerializable(typeof(IReadOnlyList<HostInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<OperationInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<OptionDescription>))]
+[JsonSerializable(typeof(IReadOnlyList<OsdTreeRow>))]
+[JsonSerializable(typeof(IReadOnlyList<PgInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<PoolInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<SnapshotView>))]
+[JsonSerializable(typeof(IReadOnlyList<StoredFile>))]
+[JsonSerializable(typeof(IReadOnlyList<TrashEntryView>))]
+[JsonSerializable(typeof(IReadOnlyList<VolumeView>))]
+[JsonSerializable(typeof(IReadOnlyList<WeightSetInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<string>))]
+[JsonSerializable(typeof(IReadOnlyDictionary<string, string>))]
 internal sealed partial class CliJsonContext : JsonSerializerContext;

@@ -1,5 +1,6 @@
-using System.CommandLine;
 using System.CommandLine.Invocation;
+using Cairn.Cli.Commands;
+using Cairn.Cli.Volumes;
 
 namespace Cairn.Cli.Shell;
 
@@ -60,34 +61,12 @@ internal static class CommandLine
     {
         RootCommand root = new("Command-line interface for a Cairn distributed storage cluster.")
         {
-            Status.StatusCommand.Create(),
-            Status.HealthCommand.Create(),
-            Status.MonCommand.Create(),
-            Status.VersionsCommand.Create(),
-            Status.DfCommand.Create(),
-            Watch.WatchCommand.Create(),
-            Log.LogCommand.Create(),
-            Crashes.CrashCommands.Create(),
-            Top.TopCommand.Create(),
-            Support.SupportBundleCommand.Create(),
-            Osds.OsdCommands.Create(),
-            Hosts.HostCommands.Create(),
-            Pools.PoolCommands.Create(),
-            Volumes.VolumeCommands.Create(),
-            Pgs.PgCommands.Create(),
-            Objects.PutCommand.Create(),
-            Objects.GetCommand.Create(),
-            Objects.ListCommand.Create(),
-            Objects.StatCommand.Create(),
-            Objects.RemoveCommand.Create(),
-            Scrub.ScrubCommand.Create(),
-            Waiting.WaitCommand.Create(),
-            Crush.CrushOfflineCommands.Create(),
-            Balancing.BalancerCommands.Create(),
-            Bench.BenchCommands.Create(),
-            Config.ConfigCommands.Create(),
-            Auth.AuthCommands.Create(),
-            Dev.DevCommands.Create(),
+            StatusCommands.Status, StatusCommands.Health, MonitorCommands.Create(), StatusCommands.Versions, StatusCommands.Df,
+            LogCommands.Watch, LogCommands.Log, LogCommands.Crash, StatusCommands.Top, StatusCommands.SupportBundle,
+            OsdCommands.Create(), HostCommands.Create(), OperationCommands.Create(), PoolCommands.Create(), VolumeCommands.Create(),
+            PgCommands.Create(), ObjectCommands.Put, ObjectCommands.Get, ObjectCommands.List, ObjectCommands.Stat, ObjectCommands.Remove(),
+            PgCommands.Scrub, StatusCommands.Wait, CrushFileCommands.Create(), BalancerCommands.Create(), BenchCommands.Create(),
+            ConfigCommands.Create(), AuthCommands.Create(), DevCommands.Create(),
             CompleteCommand.Create(CreateRootCommand),
         };
         foreach (Option option in GlobalOptions.All)

@@ -1,5 +1,3 @@
-using System.CommandLine;
-
 namespace Cairn.Cli.Shell;
 
 /// <summary>Suggests what a user may have meant by an unknown command.</summary>

@@ -1,5 +1,3 @@
-using System.CommandLine;
-
 namespace Cairn.Cli.Shell;
 
 /// <summary>

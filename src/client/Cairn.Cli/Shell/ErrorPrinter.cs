@@ -1,9 +1,5 @@
-using System.Net.Sockets;
-using Cairn.Client;
+using Cairn.Admin;
 using Cairn.Common;
-using Cairn.Configuration;
-using Cairn.Security;
-using Grpc.Core;
 
 namespace Cairn.Cli.Shell;
 
@@ -13,7 +9,7 @@ internal static class ErrorPrinter
     public static int Write(Exception exception, TextWriter error, bool isJson, CancellationToken interrupted)
     {
         Exception cause = exception is AggregateException { InnerExceptions: [var only] } ? only : exception;
-        if (interrupted.IsCancellationRequested && cause is OperationCanceledException or RpcException { StatusCode: StatusCode.Cancelled })
+        if (interrupted.IsCancellationRequested && (cause is OperationCanceledException || AdminException.From(cause).IsCancellation))
         {
             return Write(ErrorCode.Interrupted, "interrupted", error, isJson);
         }
@@ -23,7 +19,8 @@ internal static class ErrorPrinter
             return ExitCode.BrokenPipe;
         }
 
-        int exitCode = Write(CairnException.GetErrorCode(cause), FormatMessage(cause), error, isJson);
+        AdminException failure = AdminException.From(cause);
+        int exitCode = Write(failure.Reason, failure.Message, error, isJson);
         if (Environment.GetEnvironmentVariable("CAIRN_DEBUG") is { Length: > 0 })
         {
             error.WriteLine(exception);
@@ -39,25 +36,6 @@ internal static class ErrorPrinter
         error.WriteLine(isJson ? Invocation.ToJson(new ErrorView(code.GetName(), text)) : code.Format($"cairn: {text}"));
         return ExitCode.FromErrorCode(code);
     }
-
-    internal static string FormatMessage(Exception cause) => cause switch
-    {
-        IHasErrorCode => cause.Message,
-        RpcException rpc => FormatRpcError(rpc),
-        IOException or UnauthorizedAccessException or SocketException or TimeoutException => cause.Message,
-        // The client library's exceptions have messages that are suitable for users.
-        _ when cause.GetType().Namespace?.StartsWith("Cairn.Client", StringComparison.Ordinal) == true => cause.Message,
-        _ => $"unexpected {cause.GetType().Name}: {cause.Message}",
-    };
-
-    // These errors come from individual OSDs. Calls to monitors fail over to the next monitor, and have their own error messages.
-    private static string FormatRpcError(RpcException rpc) => rpc.StatusCode switch
-    {
-        StatusCode.Unavailable => $"the OSD is currently unavailable: {rpc.Status.Detail}",
-        StatusCode.DeadlineExceeded => "the request to the OSD timed out",
-        StatusCode.PermissionDenied or StatusCode.Unauthenticated => $"permission denied: {rpc.Status.Detail}",
-        _ => rpc.Status.Detail,
-    };
 }
 
 internal sealed record ErrorView(string Code, string Message);

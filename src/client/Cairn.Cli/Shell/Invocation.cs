@@ -1,23 +1,26 @@
-using System.CommandLine;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
-using Cairn.Cli.Cluster;
+using Cairn.Admin;
 using Cairn.Client;
-using Cairn.Configuration;
 
 namespace Cairn.Cli.Shell;
 
 /// <summary>A single run of a command: its arguments, its cluster and its output streams.</summary>
-internal sealed class Invocation(ParseResult parsed) : IAsyncDisposable
+internal sealed class Invocation(ParseResult parsed, CancellationToken cancellationToken) : IAsyncDisposable
 {
     // Object names may contain any character. They are not escaped, because the output is read by people and is not embedded in web pages.
     private static readonly CliJsonContext Json = new(
         new JsonSerializerOptions(CliJsonContext.Default.Options) { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping });
 
-    private CairnConfig? _config;
-    private MonitorConnection? _monitors;
-    private QuorumWaitReporter? _quorum;
+    private CairnAdmin? _admin;
+
+    public static JsonSerializerOptions IndentedJson { get; } = new(Json.Options) { WriteIndented = true };
+
+    public ParseResult Parsed => parsed;
+
+    /// <summary>Canceled when the user interrupts the command.</summary>
+    public CancellationToken Token => cancellationToken;
 
     public TextWriter Output { get; } = parsed.InvocationConfiguration.Output;
 
@@ -27,61 +30,55 @@ internal sealed class Invocation(ParseResult parsed) : IAsyncDisposable
 
     public bool IsJson { get; } = parsed.GetValue(GlobalOptions.Format) == OutputFormat.Json;
 
-    /// <summary>The configuration for the selected client and cluster.</summary>
-    public CairnConfig Config => _config ??= ClusterDiscovery.LoadConfig(
-        ConfPath,
-        $"client.{parsed.GetValue(GlobalOptions.Id)}",
-        SettingParser.Parse(parsed.GetValue(GlobalOptions.Set) ?? []));
+    /// <summary>Whether the command exits with a failure although it has printed a result.</summary>
+    public bool HasFailed { get; set; }
 
     /// <summary>The file given with --conf, if any.</summary>
-    public string? ConfPath => parsed.GetValue(GlobalOptions.Conf);
+    public string? ConfOption => parsed.GetValue(GlobalOptions.Conf);
 
-    /// <summary>The arguments that make another command use the same cluster and client.</summary>
-    public string[] ClusterArguments =>
-    [
-        .. Config.Path is { } path ? (string[])["--conf", path] : [],
-        "--id", parsed.GetValue(GlobalOptions.Id)!,
-        .. (parsed.GetValue(GlobalOptions.Set) ?? []).SelectMany(static setting => (string[])["--option", setting]),
-    ];
+    public string ConfigFile => ConfOption ?? ClusterDiscovery.FindConfigFile();
 
-    public CairnClientOptions ClientOptions => new(Config) { Time = Time };
+    public string ClientId => parsed.GetValue(GlobalOptions.Id)!;
 
-    public MonitorConnection Monitors => _monitors ??= new MonitorConnection(Config, Time, Quorum);
+    public string[] Settings => parsed.GetValue(GlobalOptions.Set) ?? [];
 
-    /// <summary>Reports which monitors the command is waiting for.</summary>
-    public QuorumWaitReporter Quorum => _quorum ??= new QuorumWaitReporter(Config, Error, Time);
-
-    public T Get<T>(Argument<T> argument) => parsed.GetValue(argument)!;
-
-    public T? Get<T>(Option<T> option) => parsed.GetValue(option);
-
-    public bool IsSpecified(Option option) => parsed.GetResult(option) is { Implicit: false };
-
-    /// <summary>Prints a result as JSON if that format was requested, and otherwise with <paramref name="writePlain"/>.</summary>
-    public void Show<T>(T result, Action<TextWriter> writePlain)
-    {
-        if (IsJson)
+    public CairnAdmin Admin => _admin ??= new CairnAdmin(
+        new CairnClientOptions
         {
-            ShowJson(result);
-        }
-        else
-        {
-            writePlain(Output);
-        }
-    }
-
-    /// <summary>Applies a change and prints the cluster's response.</summary>
-    public async Task ExecuteCommandAsync(Maps.Commands.Command command, CancellationToken cancellationToken)
-    {
-        Maps.Commands.CommandResult result = await Monitors.ExecuteCommandAsync(command, cancellationToken);
-        Show(CommandResultView.From(result),
-            output => output.WriteLine(result.Message.Length > 0 ? result.Message : $"applied in epoch {result.Epoch}"));
-    }
-
-    /// <summary>Prints a result as one line of JSON.</summary>
-    public void ShowJson<T>(T result) => Output.WriteLine(ToJson(result));
+            Entity = $"client.{ClientId}",
+            ConfigFile = ConfigFile,
+            Settings = ParseSettings(Settings).Reverse().DistinctBy(static s => s.Key).ToDictionary(),
+        },
+        Notify);
 
     public static string ToJson<T>(T result) => JsonSerializer.Serialize(result, (JsonTypeInfo<T>)Json.GetTypeInfo(typeof(T))!);
 
-    public ValueTask DisposeAsync() => _monitors?.DisposeAsync() ?? ValueTask.CompletedTask;
+    /// <summary>Returns the name that an enum value has in JSON.</summary>
+    public static string GetName<T>(T value)
+        where T : struct, Enum => ToJson(value).Trim('"');
+
+    public bool IsSpecified(Parameter parameter) => parsed.GetResult(parameter.Symbols[0]) is { Tokens.Count: > 0 };
+
+    public void Notify(string message) => Error.WriteLine($"cairn: {message}");
+
+    /// <summary>Prints a result as one line of JSON if that format was requested, and otherwise as lines of text.</summary>
+    /// <returns>A completed task, for commands that do nothing else.</returns>
+    public Task Show<T>(T result, Func<T, IEnumerable<string>> format)
+    {
+        foreach (string line in IsJson ? [ToJson(result)] : format(result))
+        {
+            Output.WriteLine(line);
+        }
+
+        return Task.CompletedTask;
+    }
+
+    /// <inheritdoc cref="Show"/>
+    public async Task ShowAsync<T>(Task<T> result, Func<T, IEnumerable<string>> format) => await Show(await result, format);
+
+    /// <summary>Prints the cluster's response to a change.</summary>
+    public Task ShowAsync(Task<CommandOutcome> change) =>
+        ShowAsync(change, static outcome => [outcome.Message.Length > 0 ? outcome.Message : $"applied in epoch {outcome.Epoch}"]);
+
+    public ValueTask DisposeAsync() => _admin?.DisposeAsync() ?? ValueTask.CompletedTask;
 }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Admin;
 
 namespace Cairn.Cli.Shell;
 

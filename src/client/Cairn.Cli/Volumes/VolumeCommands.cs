@@ -1,7 +1,7 @@
-using System.CommandLine;
+using Cairn.Admin;
+using Cairn.Admin.Volumes;
+using Cairn.Cli.Commands;
 using Cairn.Cli.Shell;
-using Cairn.Cli.Volumes.Snapshots;
-using Cairn.Client;
 using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes;
@@ -9,265 +9,204 @@ namespace Cairn.Cli.Volumes;
 /// <summary>`cairn volume`.</summary>
 internal static class VolumeCommands
 {
-    private static readonly TimeSpan OutageTimeout = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan UsageTimeout = TimeSpan.FromSeconds(30);
+    public static Parameter<VolumePath> Volume => PathOf("volume", "Volume, as POOL/NAME.");
 
-    public static Command Create() => new("volume", "Manage volumes: block devices for virtual machines and hosts.")
-    {
-        CreateNewVolumeCommand(), CreateListCommand(), CreateInfoCommand(), CreateResizeCommand(), CreateRenameCommand(),
-        CreateSetCommand(), VolumeStatusCommand.Create(),
-        VolumeTrashCommands.CreateRemoveCommand(), VolumeTrashCommands.CreateTrashCommand(), VolumeTrashCommands.CreateBreakLockCommand(),
-        VolumeSnapshotCommands.Create(), SnapshotOperationCommands.CreateRestoreCommand(),
-        SnapshotOperationCommands.CreateCloneCommand(), SnapshotOperationCommands.CreateFlattenCommand(),
-        SnapshotOperationCommands.CreateDiffCommand(),
-        VolumeTransferCommands.CreateExportCommand(), VolumeTransferCommands.CreateImportCommand(),
-        VolumeTransferCommands.CreateExportDiffCommand(), VolumeTransferCommands.CreateImportDiffCommand(),
-        VolumeAttachCommands.CreateAttachCommand(), VolumeAttachCommands.CreateDetachCommand(),
-        VolumeAttachCommands.CreateListAttachedCommand(),
-        VolumeServeCommand.Create(), VolumeBenchCommands.Create(),
-    };
-
-    private static Command CreateNewVolumeCommand()
-    {
-        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
-        Argument<VolumeSize> size = VolumeArguments.CreateSizeArgument(isChange: false);
-        Option<long> objectSize = ArgumentFactory.CreateBytesOption(
-            "--object-size", "Size of the volume's backing objects; must be a power of two.", "4MiB", 32 << 20);
-        return new Command("create", "Create a volume. It uses no space until data is written.")
-        {
-            path, size, objectSize,
-        }.WithAction((cli, ct) =>
-            WithVolumePoolAsync(
-                cli,
-                cli.Get(path),
-                async (volumes, name) =>
-                {
-                    VolumeInfo created = await volumes.CreateAsync(name, cli.Get(size).Bytes, (int)cli.Get(objectSize), ct);
-                    ShowResult(cli, created, $"created volume {created} ({UnitFormatter.FormatBytes(created.Size)})");
-                },
-                ct));
-    }
-
-    private static Command CreateListCommand()
-    {
-        Argument<string?> pool = new("pool") { Description = "List only the volumes in this pool.", Arity = ArgumentArity.ZeroOrOne };
-        return new Command("ls", "List volumes and show the state and exclusive lock owner of each.")
-        {
-            pool,
-        }.WithAction(async (cli, cancellationToken) =>
-        {
-            await using CairnClient client = await cli.Quorum.AwaitWithQuorumWarningAsync(
-                CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
-            List<VolumeView> all = [];
-            foreach (string name in cli.Get(pool) is { } one ? [one] : client.Map.Pools.Values.Select(static p => p.Name))
+    private static Command[] Basics =>
+    [
+        Define(
+            "create", "Create a volume. It uses no space until data is written.", Volume,
+            Value("size", "Volume size, for example 100G, 1.5TiB or 4096.", static text => ParseSize(text, allowChange: false)),
+            Bytes("--object-size", "Size of the volume's backing objects; must be a power of two.", "4MiB", 32 << 20),
+            (cli, path, size, objectSize) => ChangeAsync(
+                cli, path, pool => pool.CreateAsync(path.Name, size(0), (int)objectSize, cli.Token), v =>
+                    $"created volume {v} ({FormatBytes(v.Size)})")),
+        Define(
+            "ls", "List volumes and show the state and exclusive lock owner of each.",
+            Text("pool", "List only the volumes in this pool.").Optional(),
+            async (cli, pool) => await cli.Show<IReadOnlyList<VolumeView>>(
+                [.. (await cli.Admin.Volumes.ListAsync(pool, cli.Token)).Select(VolumeView.From)],
+                static all => TextTable.Format(
+                    "VOLUME|>SIZE|LIMITS|>OPEN|WRITER|STATE", all, v =>
+                        [$"{v.Pool}/{v.Name}", FormatBytes(v.Size), v.Limits, v.Open, v.Writer, v.State]))),
+        Define(
+            "info", "Show a volume's size, allocated space and exclusive lock owner, and the space used by each snapshot.", Volume,
+            async (cli, path) =>
+                await cli.Show(VolumeView.From(await cli.Admin.Volumes.GetAsync(path, countSpace: true, cli.Token)), v => v.Format())),
+        Define(
+            "resize", "Resize a volume. A volume can be grown while it is in use.", Volume,
+            Value("size", "New size (200G, 1.5TiB), or an amount to add (+50G).", static text => ParseSize(text, allowChange: true)),
+            Flag("--allow-shrink", "Allow the volume to shrink. Data beyond the new size is lost. The volume must not be in use."),
+            Evict("Shrink the volume even if it is open."),
+            async (cli, path, size, shrink, force) =>
             {
-                VolumePool volumes = await VolumePool.OpenAsync(client, name, cancellationToken);
-                string state = VolumeView.GetPoolIoStatus(client.Map, name);
-                try
-                {
-                    List<VolumeInfo> found = await WithOutageTimeoutAsync(
-                        cli, name, state, volumes.ListAsync(cancellationToken).ToListAsync(cancellationToken).AsTask(), cancellationToken);
-                    all.AddRange(found.Select(v => VolumeView.From(v, state)));
-                }
-                catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied && cli.Get(pool) is null)
-                {
-                    // The user has no access to this pool.
-                }
+                (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
+                volume = await pool.ResizeAsync(volume, size(volume.Size), shrink, force, cli.Token);
+                await Show(cli, volume, $"resized volume {volume} to {FormatBytes(volume.Size)}");
+            }),
+        Define(
+            "rename", "Rename a volume, even while it is in use.", Volume,
+            Text("new-name", "New name of the volume, within the same pool."),
+            (cli, path, name) => VolumePath.Parse(name) is { } to && (to.Pool != path.Pool || to.Snapshot is not null)
+                ? throw new AdminException(
+                    ErrorCode.InvalidArgument,
+                    "cannot move a volume to another pool by renaming it; copy it with 'cairn volume export' and 'cairn volume import'")
+                : ChangeAsync(
+                    cli, path, pool => pool.RenameAsync(path.Name, VolumePath.Parse(name)?.Name ?? name, cli.Token), v =>
+                        $"renamed volume {path} to {v}")),
+        Define(
+            "set", "Set a volume's I/O limits, lock mode or labels, even while the volume is in use.", Volume,
+            Text("variable", "Setting: iops (operations per second), bps (bytes per second), lock, or label."),
+            Text(
+                "value",
+                "For iops and bps: a limit such as 1000 or 100MiB, or 0 for no limit. For lock: 'strict' rejects a second writer, and "
+                + "'takeover' lets a second writer fence the first. For label: KEY=VALUE sets a label, and KEY= removes it."),
+            (cli, path, variable, value) =>
+            {
+                VolumeSettings settings = ParseSetting(variable, value);
+                return ChangeAsync(cli, path, pool => pool.UpdateAsync(path.Name, settings, cli.Token),
+                    v => $"set {variable} for volume {v} to {value}");
+            }),
+        Define(
+            "status", "Show the clients of a volume and its snapshots, the lock owner, and any unfinished operation.", Volume,
+            async (cli, path) =>
+                await cli.Show(VolumeStatusView.From(await cli.Admin.Volumes.GetAsync(path, countSpace: false, cli.Token)),
+                    v => v.Format())),
+    ];
+
+    private static Command Remove => Define(
+        "rm", "Move a volume to the trash. By default, it can be restored for 7 days.", Volume,
+        Duration("--retention", "Time to keep the volume in the trash; 0s deletes it immediately. Default: 7d.", "7d"),
+        Evict("Remove the volume even if it or one of its snapshots is open."),
+        async (cli, path, retention, force) =>
+        {
+            (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
+            await pool.RemoveAsync(volume, retention, force, cli.Token);
+            await Show(cli, volume, retention > TimeSpan.Zero && volume.Operation != VolumeOperation.Import
+                ? $"moved volume {volume} to the trash; run 'cairn volume trash restore {volume}' within {FormatDuration(retention)} to "
+                + $"restore it"
+                : $"removed volume {volume}");
+        });
+
+    private static Command Trash => Group(
+        "trash", "Manage the volumes in the trash.",
+        Define("ls", "List the volumes in a pool's trash.", PoolName, async (cli, pool) => await cli.Show<IReadOnlyList<TrashEntryView>>(
+            [
+                .. (await (await cli.Admin.Volumes.OpenPoolAsync(pool, cli.Token)).Trash.ListAsync(cli.Token))
+                    .OrderBy(static t => t.Removed).Select(
+                    t => new TrashEntryView(t.Volume.Pool, t.Volume.Name, t.Volume.Id, t.Volume.Size, t.Removed.ToUnixTimeMilliseconds(),
+                        t.IsBeingDeleted)),
+            ],
+            static all => TextTable.Format("VOLUME|>SIZE|REMOVED|ID|STATE", all, static v =>
+                [$"{v.Pool}/{v.Name}", FormatBytes(v.Size), FormatTimestamp(v.RemovedUnixMs), v.Id, v.Deleting ? "being deleted"
+                    : "restorable"]))),
+        Define(
+            "restore", "Restore a volume from the trash.",
+            PathOf("volume", "Original name of the volume, as POOL/NAME. If the name is ambiguous, use POOL/ID."),
+            Text("new-name", "Name of the restored volume. Default: its original name.").Optional(),
+            (cli, path, name) =>
+                ChangeAsync(cli, path, pool => pool.Trash.RestoreAsync(path.Name, name, cli.Token), v => $"restored volume {v}")),
+        Define(
+            "purge", "Permanently delete a volume from the trash. This cannot be undone.",
+            PathOf("volume", "Original name or ID of the volume, as POOL/NAME or POOL/ID."),
+            async (cli, path) =>
+            {
+                await (await OpenAsync(cli, path)).Trash.PurgeAsync(path.Name, cli.Token);
+                await Show(cli, $"deleting the data of {path} in the background");
+            }));
+
+    private static Command BreakLock => Define(
+        "break-lock",
+        "Break a volume's exclusive lock, for example after the owner's host has failed. The owner is fenced, and the next writer "
+        + "acquires the lock. If the volume is not locked, this command instead restores access for clients that were rejected because "
+        + "another client wrote to the volume.",
+        Volume,
+        Text(
+            "--host NAME",
+            "Fence only the specified host, disconnecting all of its readers and writers. Other hosts are not affected. "
+            + "Specify a host or client name as shown by 'cairn volume status'."),
+        async (cli, path, host) =>
+        {
+            (VolumePool pool, VolumeInfo volume) = host is "" ? throw Usage("--host requires a host or client name")
+                : await FindAsync(cli, path);
+            if (host is not null)
+            {
+                int handles = await pool.FenceAsync(volume, host, cli.Token);
+                string users = string.Join(", ", volume.Users.Select(static u => u.Host).Distinct());
+                string note = handles > 0 || users.Length == 0 ? "" : $"; check the host name: the volume is open on {users}";
+                await Show(cli, volume, $"fenced {host} from volume {volume} ({Pluralize(handles, "open handle")}){note}");
+                return;
             }
 
-            IReadOnlyList<VolumeView> sorted =
-            [
-                .. all.OrderBy(static v => v.Pool, StringComparer.Ordinal).ThenBy(static v => v.Name, StringComparer.Ordinal),
-            ];
-            cli.Show(sorted, output => VolumeView.WriteTable(output, sorted));
+            bool isLocked = pool.GetLockOwners(volume).Count > 0;
+            await pool.BreakLockAsync(volume, cli.Token);
+            await Show(
+                cli, volume,
+                isLocked ? $"broke the lock on volume {volume}"
+                    : $"volume {volume} was not locked; previously fenced clients can now reconnect");
         });
+
+    public static Command Create() => Group(
+        "volume", "Manage volumes: block devices for virtual machines and hosts.",
+        [.. Basics, Remove, Trash, BreakLock, .. SnapshotCommands.All, .. VolumeTransferCommands.All, .. AttachCommands.All,
+            BenchCommands.OnVolumes]);
+
+    /// <param name="hasSnapshot">Whether the path must name a snapshot or must not, or null if it may.</param>
+    public static Parameter<VolumePath> PathOf(string name, string description, bool? hasSnapshot = false) =>
+        Value(name, description, text => ParsePath(text, hasSnapshot));
+
+    /// <inheritdoc cref="PathOf"/>
+    public static VolumePath ParsePath(string text, bool? hasSnapshot) =>
+        VolumePath.Parse(text) is { } path && hasSnapshot != (path.Snapshot is null) ? path : throw (hasSnapshot == true
+            ? Invalid("snapshot name", text, "POOL/NAME@SNAPSHOT")
+            : Invalid("volume name", text, hasSnapshot is null ? "POOL/NAME or POOL/NAME@SNAPSHOT" : "POOL/NAME"));
+
+    public static Parameter<bool> Evict(string description) =>
+        Force($"{description} Affected clients are disconnected and get I/O errors.");
+
+    public static Task<VolumePool> OpenAsync(Invocation cli, VolumePath path) => cli.Admin.Volumes.OpenPoolAsync(path.Pool, cli.Token);
+
+    public static async Task<(VolumePool Pool, VolumeInfo Volume)> FindAsync(Invocation cli, VolumePath path)
+    {
+        VolumePool pool = await OpenAsync(cli, path);
+        return (pool, await pool.GetAsync(path.Name, cli.Token));
     }
 
-    private static Command CreateInfoCommand()
+    public static async Task ChangeAsync(Invocation cli, VolumePath path, Func<VolumePool, Task<VolumeInfo>> change, Func<VolumeInfo,
+        string> describe)
     {
-        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
-        return new Command(
-            "info", "Show a volume's size, allocated space and exclusive lock owner, and the space used by each snapshot.")
-        {
-            path,
-        }.WithAction(async (cli, cancellationToken) =>
-        {
-            VolumePath volumePath = cli.Get(path);
-            await using CairnClient client = await cli.Quorum.AwaitWithQuorumWarningAsync(
-                CairnClient.ConnectAsync(cli.ClientOptions, cancellationToken));
-            VolumePool volumes = await VolumePool.OpenAsync(client, volumePath.Pool, cancellationToken);
-            string state = VolumeView.GetPoolIoStatus(client.Map, volumePath.Pool);
-            VolumeInfo volume = await WithOutageTimeoutAsync(
-                cli, volumePath.Pool, state, volumes.GetAsync(volumePath.Name, cancellationToken), cancellationToken);
-            TimeSpan timeout = state == VolumeView.OkState ? UsageTimeout : OutageTimeout;
-            IReadOnlyList<SnapshotUsage>? usage = await TryCountAsync(
-                cli, "snapshots", timeout, token => volumes.Snapshots.GetUsageAsync(volume, token).WaitAsync(token), cancellationToken);
-            long? written = VolumeView.IsReadable(volume)
-                ? await TryCountAsync(cli, "volume", timeout, token => GetAllocatedBytesAsync(volumes, volume, token), cancellationToken)
-                : null;
-            VolumeView view = VolumeView.From(volume, state, written) with
-            {
-                Keep = [.. (await volumes.Snapshots.GetRulesAsync(volume, cancellationToken)).Select(static r => r.ToString())],
-                Snapshots = usage is not null
-                    ? [.. usage.Select(static u => SnapshotView.From(u.Snapshot, u.ExclusiveBytes))]
-                    : [.. (await volumes.Snapshots.ListAsync(volume, cancellationToken)).Select(static s => SnapshotView.From(s))],
-            };
-            cli.Show(view, view.Write);
-        });
+        VolumeInfo changed = await change(await OpenAsync(cli, path));
+        await Show(cli, changed, describe(changed));
     }
 
-    /// <summary>Counts used space, which needs the OSDs and may take long. Everything else is worth showing without it.</summary>
-    /// <returns>Null if that failed or timed out.</returns>
-    private static async Task<T?> TryCountAsync<T>(
-        Invocation cli, string subject, TimeSpan timeout, Func<CancellationToken, Task<T>> count, CancellationToken cancellationToken)
-    {
-        using CancellationTokenSource timer = new(timeout, cli.Time);
-        using CancellationTokenSource linked = CancellationTokenSource.CreateLinkedTokenSource(timer.Token, cancellationToken);
-        try
-        {
-            return await count(linked.Token);
-        }
-        catch (Exception e) when (e is CairnException or OperationCanceledException && !cancellationToken.IsCancellationRequested)
-        {
-            string reason = e is CairnException ? e.Message : $"timed out after {UnitFormatter.FormatDuration(timeout)}";
-            await cli.Error.WriteLineAsync($"cairn: cannot calculate the space used by the {subject}: {reason}");
-            return default;
-        }
-    }
+    public static Task Show(Invocation cli, VolumeInfo volume, string message) =>
+        cli.Show(new VolumeChangeView(message, volume.Pool, volume.Name, volume.Id, volume.Size), _ => [message]);
 
-    private static async Task<long?> GetAllocatedBytesAsync(VolumePool volumes, VolumeInfo info, CancellationToken cancellationToken)
-    {
-        await using Volume volume = await volumes.OpenAsync(info, readOnly: true, cancellationToken);
-        return await volume.MapAsync(0, volume.Size, cancellationToken)
-            .AggregateAsync(0L, static (sum, extent) => sum + (extent.IsData ? extent.Length : 0), cancellationToken)
-            .AsTask().WaitAsync(cancellationToken);
-    }
+    public static Task Show(Invocation cli, string message) => cli.Show(new MessageView(message), _ => [message]);
 
-    /// <summary>Awaits a read from a pool. During an outage the wait has a timeout, so that the user finds out what is wrong.</summary>
-    /// <param name="state">See <see cref="VolumeView.GetPoolIoStatus"/>.</param>
-    private static async Task<T> WithOutageTimeoutAsync<T>(
-        Invocation cli, string pool, string state, Task<T> reading, CancellationToken cancellationToken)
+    /// <returns>A function that computes the new size from the current one.</returns>
+    private static Func<long, long> ParseSize(string text, bool allowChange)
     {
-        try
-        {
-            return await reading.WaitAsync(
-                state == VolumeView.OkState ? Timeout.InfiniteTimeSpan : OutageTimeout, cli.Time, cancellationToken);
-        }
-        catch (TimeoutException)
-        {
-            throw new CliException(ErrorCode.PgUnavailable, $"cannot list the volumes in pool '{pool}': {state}");
-        }
-    }
-
-    private static Command CreateResizeCommand()
-    {
-        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
-        Argument<VolumeSize> size = VolumeArguments.CreateSizeArgument(isChange: true);
-        Option<bool> shrink = new("--allow-shrink")
-        {
-            Description = "Allow the volume to shrink. Data beyond the new size is lost. The volume must not be in use.",
-        };
-        Option<bool> force = VolumeArguments.CreateForceOption("Shrink the volume even if it is open.");
-        return new Command("resize", "Resize a volume. A volume can be grown while it is in use.")
-        {
-            path, size, shrink, force,
-        }.WithAction((cli, ct) =>
-            WithVolumePoolAsync(
-                cli,
-                cli.Get(path),
-                async (volumes, name) =>
-                {
-                    VolumeInfo current = await volumes.GetAsync(name, ct);
-                    VolumeInfo changed =
-                        await volumes.ResizeAsync(current, cli.Get(size).ApplyTo(current.Size), cli.Get(shrink), cli.Get(force), ct);
-                    ShowResult(cli, changed, $"resized volume {changed} to {UnitFormatter.FormatBytes(changed.Size)}");
-                },
-                ct));
-    }
-
-    private static Command CreateRenameCommand()
-    {
-        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
-        Argument<string> newName = new("new-name") { Description = "New name of the volume, within the same pool." };
-        return new Command("rename", "Rename a volume, even while it is in use.") { path, newName }.WithAction((cli, ct) =>
-            WithVolumePoolAsync(
-                cli,
-                cli.Get(path),
-                async (volumes, name) =>
-                {
-                    string next = VolumePath.Parse(cli.Get(newName)) switch
-                    {
-                        null => cli.Get(newName),
-                        { } qualified when qualified.Pool == volumes.Name => qualified.Name,
-                        _ => throw new CliException(
-                            ErrorCode.InvalidArgument,
-                            "cannot move a volume to another pool by renaming it; "
-                            + "copy it with 'cairn volume export' and 'cairn volume import'"),
-                    };
-                    VolumeInfo changed = await volumes.RenameAsync(name, next, ct);
-                    ShowResult(cli, changed, $"renamed volume {volumes.Name}/{name} to {changed}");
-                },
-                ct));
-    }
-
-    private static Command CreateSetCommand()
-    {
-        Argument<VolumePath> path = VolumeArguments.CreateVolumeArgument();
-        Argument<string> variable = new("variable")
-        {
-            Description = "Setting: iops (operations per second), bps (bytes per second), lock, or label.",
-        };
-        Argument<string> value = new("value")
-        {
-            Description = "For iops and bps: a limit such as 1000 or 100MiB, or 0 for no limit. "
-                + "For lock: 'strict' rejects a second writer, and 'takeover' lets a second writer fence the first. "
-                + "For label: KEY=VALUE sets a label, and KEY= removes it.",
-        };
-        return new Command("set", "Set a volume's I/O limits, lock mode or labels, even while the volume is in use.")
-        {
-            path, variable, value,
-        }.WithAction((cli, ct) =>
-        {
-            VolumeSettings settings = ParseSetting(cli.Get(variable), cli.Get(value));
-            return WithVolumePoolAsync(
-                cli,
-                cli.Get(path),
-                async (volumes, name) =>
-                {
-                    VolumeInfo changed = await volumes.UpdateAsync(name, settings, ct);
-                    ShowResult(cli, changed, $"set {cli.Get(variable)} for volume {changed} to {cli.Get(value)}");
-                },
-                ct);
-        });
+        int sign = !allowChange ? 0 : text.StartsWith('+') ? 1 : text.StartsWith('-') ? -1 : 0;
+        long bytes = QuantityParser.ParseBytes(text[Math.Abs(sign)..])
+            ?? throw Invalid("size", text, $"a value such as 100G, 1.5TiB or 4096{(allowChange ? ", or an increment such as +50G" : "")}");
+        return current => sign == 0 ? bytes : current + (sign * bytes);
     }
 
     private static VolumeSettings ParseSetting(string variable, string value)
     {
-        CliException Invalid(string expected) => new(ErrorCode.Usage, $"invalid value '{value}' for {variable}: expected {expected}");
-        long ParseLimit() => QuantityParser.ParseBytes(value) ?? throw Invalid("a limit such as 1000 or 100MiB");
+        AdminException Expected(string expected) => Usage($"invalid value '{value}' for {variable}: expected {expected}");
+        long ParseLimit() => QuantityParser.ParseBytes(value) ?? throw Expected("a limit such as 1000 or 100MiB");
         return variable switch
         {
-            "iops" => new VolumeSettings { OperationsPerSecond = ParseLimit() },
-            "bps" => new VolumeSettings { BytesPerSecond = ParseLimit() },
-            "lock" => value is "strict" or "takeover"
-                ? new VolumeSettings { HasStrictLock = value == "strict" }
-                : throw Invalid("strict or takeover"),
+            "iops" => new() { OperationsPerSecond = ParseLimit() },
+            "bps" => new() { BytesPerSecond = ParseLimit() },
+            "lock" => value is "strict" or "takeover" ? new() { HasStrictLock = value == "strict" } : throw Expected("strict or takeover"),
             "label" => value.Split('=', 2) is [{ Length: > 0 } key, var text]
-                ? new VolumeSettings { Labels = new Dictionary<string, string> { [key] = text } }
-                : throw Invalid("KEY=VALUE"),
-            _ => throw new CliException(ErrorCode.Usage, $"unknown volume setting '{variable}': expected iops, bps, lock or label"),
+                ? new() { Labels = new Dictionary<string, string> { [key] = text } }
+                : throw Expected("KEY=VALUE"),
+            _ => throw Usage($"unknown volume setting '{variable}': expected iops, bps, lock or label"),
         };
     }
-
-    internal static Task WithVolumePoolAsync(
-        Invocation cli, VolumePath path, Func<VolumePool, string, Task> body, CancellationToken cancellationToken) =>
-        VolumeArguments.WithPoolAsync(cli, path.Pool, volumes => body(volumes, path.Name), cancellationToken);
-
-    internal static void ShowResult(Invocation cli, VolumeInfo volume, string message) =>
-        cli.Show(new VolumeChangeView(message, volume.Pool, volume.Name, volume.Id, volume.Size), output => output.WriteLine(message));
-
-    internal static void ShowMessage(Invocation cli, string message) =>
-        cli.Show(new MessageView(message), output => output.WriteLine(message));
 }
 
 /// <summary>The result of a command that has nothing else to report.</summary>
@@ -275,3 +214,5 @@ internal sealed record MessageView(string Message);
 
 /// <summary>The result of a command that changed a volume.</summary>
 internal sealed record VolumeChangeView(string Message, string Pool, string Name, string Id, long Size);
+
+internal sealed record TrashEntryView(string Pool, string Name, string Id, long Size, long RemovedUnixMs, bool Deleting);

@@ -1,7 +1,5 @@
+using Cairn.Admin.Volumes;
 using Cairn.Cli.Shell;
-using Cairn.Cli.Volumes.Snapshots;
-using Cairn.Maps;
-using Cairn.Maps.Namespaces;
 using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes;
@@ -10,49 +8,34 @@ namespace Cairn.Cli.Volumes;
 /// <param name="Written">The bytes stored, excluding replication. Null if they were not counted.</param>
 /// <param name="Writer">The running processes that own the exclusive lock.</param>
 /// <param name="State">"ok", or what is unfinished, damaged or blocked.</param>
+/// <param name="Keep">The retention rules of the snapshot schedule.</param>
+/// <param name="Open">The number of times that the volume and its snapshots are open.</param>
 internal sealed record VolumeView(
-    string Pool, string Name, string Id, long Size, long? Written, int ObjectSize, long CreatedUnixMs,
-    long OpsLimit, long BytesLimit, string Writer, string State)
+    string Pool, string Name, string Id, long Size, long? Written, int ObjectSize, long CreatedUnixMs, long OpsLimit, long BytesLimit,
+    string Writer, string State, string? Parent, IReadOnlyList<string>? Keep, IReadOnlyList<SnapshotView>? Snapshots, string Lock,
+    IReadOnlyDictionary<string, string> Labels, int Open)
 {
-    public const string OkState = "ok";
+    internal string Limits => string.Join(
+        ", ", new[] { OpsLimit > 0 ? $"{FormatCount(OpsLimit)} ops/s" : null, BytesLimit > 0 ? $"{FormatBytes(BytesLimit)}/s"
+            : null }.OfType<string>());
 
-    /// <summary>The snapshot that a clone was created from and still depends on, such as "vms/base@golden".</summary>
-    public string? Parent { get; init; }
-
-    /// <summary>The retention rules of the snapshot schedule.</summary>
-    public IReadOnlyList<string>? Keep { get; init; }
-
-    public IReadOnlyList<SnapshotView>? Snapshots { get; init; }
-
-    /// <summary>"strict" or "takeover".</summary>
-    public required string Lock { get; init; }
-
-    public required IReadOnlyDictionary<string, string> Labels { get; init; }
-
-    /// <summary>The number of times that the volume and its snapshots are open.</summary>
-    public int Open { get; init; }
-
-    /// <param name="poolState">See <see cref="GetPoolIoStatus"/>.</param>
-    public static VolumeView From(VolumeInfo volume, string poolState, long? written = null) => new(
-        volume.Pool, volume.Name, volume.Id, volume.Size, written, volume.ObjectSize, volume.Created.ToUnixTimeMilliseconds(),
-        volume.Limits.OperationsPerSecond, volume.Limits.BytesPerSecond,
-        string.Join(", ", volume.Users.Where(static u => u.OwnsLock).Select(static u => $"{u.Entity} on {u.Host}").Distinct()),
-        GetState(volume, poolState))
+    public static VolumeView From(VolumeReport report)
     {
-        Parent = volume.Origin.Length > 0 ? volume.Origin : null,
-        Lock = GetLockMode(volume),
-        Labels = volume.Labels,
-        Open = volume.Users.Count,
-    };
+        VolumeInfo v = report.Volume;
+        return new(
+            v.Pool, v.Name, v.Id, v.Size, report.AllocatedBytes, v.ObjectSize, v.Created.ToUnixTimeMilliseconds(),
+            v.Limits.OperationsPerSecond,
+            v.Limits.BytesPerSecond,
+            string.Join(", ", v.Users.Where(static u => u.OwnsLock).Select(static u => $"{u.Entity} on {u.Host}").Distinct()),
+            GetState(report), v.Origin.Length > 0 ? v.Origin : null, report.Schedule?.Select(static r => $"{r}").ToArray(),
+            report.Snapshots?.Select(static s => SnapshotView.From(s.Snapshot, s.ExclusiveBytes)).ToArray(),
+            v.HasStrictLock ? "strict" : "takeover",
+            v.Labels, v.Users.Count);
+    }
 
-    public static string GetLockMode(VolumeInfo volume) => volume.HasStrictLock ? "strict" : "takeover";
-
-    public static bool IsReadable(VolumeInfo volume) =>
-        volume is { Damage.Length: 0, Operation: VolumeOperation.None or VolumeOperation.Shrink or VolumeOperation.Flatten };
-
-    /// <inheritdoc cref="From"/>
-    public static string GetState(VolumeInfo volume, string poolState)
+    public static string GetState(VolumeReport report)
     {
+        VolumeInfo volume = report.Volume;
         (string? running, string? noun) = volume.Operation switch
         {
             VolumeOperation.None => (null, null),
@@ -65,79 +48,80 @@ internal sealed record VolumeView(
         string? operation = noun is null || volume.Users.Any(static u => u.RunsOperation) ? running : $"{noun} interrupted";
         string?[] parts =
         [
-            volume.Damage.Length > 0 ? $"damaged: {volume.Damage}" : IsReadable(volume) ? operation : $"unavailable: {operation}",
-            poolState != OkState ? poolState : volume.WaitReason.Length > 0 ? $"waiting: {volume.WaitReason}" : null,
+            volume.Damage.Length > 0 ? $"damaged: {volume.Damage}" : report.IsReadable ? operation : $"unavailable: {operation}",
+            report.PoolProblem ?? (volume.WaitReason.Length > 0 ? $"waiting: {volume.WaitReason}" : null),
         ];
-        return string.Join("; ", parts.OfType<string>().DefaultIfEmpty(OkState));
+        return string.Join("; ", parts.OfType<string>().DefaultIfEmpty("ok"));
     }
 
-    public static void WriteTable(TextWriter output, IReadOnlyList<VolumeView> volumes)
-    {
-        TextTable table = new TextTable("VOLUME", "SIZE", "LIMITS", "OPEN", "WRITER", "STATE").AlignRight(1, 3);
-        foreach (VolumeView volume in volumes)
-        {
-            table.AddRow(
-                $"{volume.Pool}/{volume.Name}", UnitFormatter.FormatBytes(volume.Size), volume.Limits, $"{volume.Open}", volume.Writer,
-                volume.State);
-        }
+    public IEnumerable<string> Format() =>
+    [
+        $"volume   {Pool}/{Name}",
+        $"id       {Id}",
+        $"size     {FormatBytes(Size)} ({Size} bytes), object size {FormatBytes(ObjectSize)}",
+        $"written  {(Written is { } written ? FormatBytes(written) : "-")}",
+        $"created  {FormatTimestamp(CreatedUnixMs)}",
+        $"limits   {(Limits.Length > 0 ? Limits : "none")}",
+        $"writer   {(Writer.Length > 0 ? Writer : "none")}",
+        $"lock     {Lock}",
+        $"state    {State}",
+        .. Labels.Select(static label => $"label    {label.Key}={label.Value}"),
+        .. Parent is null ? (string[])[] : [$"parent   {Parent}"],
+        .. Keep is [_, ..] ? [$"schedule {string.Join(' ', Keep)}"] : (string[])[],
+        .. Snapshots is [_, ..] ? SnapshotView.Format(Snapshots).Prepend("") : [],
+    ];
+}
 
-        table.Write(output);
-    }
+/// <summary>The use of a volume, for display.</summary>
+internal sealed record VolumeStatusView(string Volume, string State, string Lock, IReadOnlyList<string> LockOwners,
+    IReadOnlyList<VolumeUserView> Users)
+{
+    public static VolumeStatusView From(VolumeReport report) => new(
+        $"{report.Volume}", VolumeView.GetState(report), VolumeView.From(report).Lock,
+        [.. report.LockOwners.Select(static o => $"{o.Entity} on {o.Host} since {FormatTimestamp(o.Since.ToUnixTimeMilliseconds())}")],
+        [
+            .. report.Volume.Users.OrderBy(static u => u.Since).Select(u => new VolumeUserView(
+                u.Host, u.Entity, u.Process, u.Since.ToUnixTimeMilliseconds(),
+                u.SnapshotId == 0 ? null : report.Snapshots!.FirstOrDefault(s => s.Snapshot.Id == u.SnapshotId).Snapshot?.Label
+                    ?? "(temporary)",
+                u.RunsOperation ? "operation" : u.OwnsLock ? "writer" : u.IsWritable ? "read-write" : "read-only")),
+        ]);
 
-    public void Write(TextWriter output)
-    {
-        output.WriteLine($"volume   {Pool}/{Name}");
-        output.WriteLine($"id       {Id}");
-        output.WriteLine(
-            $"size     {UnitFormatter.FormatBytes(Size)} ({Size} bytes), object size {UnitFormatter.FormatBytes(ObjectSize)}");
-        output.WriteLine($"written  {(Written is { } written ? UnitFormatter.FormatBytes(written) : "-")}");
-        output.WriteLine($"created  {UnitFormatter.FormatTimestamp(CreatedUnixMs)}");
-        output.WriteLine($"limits   {(Limits.Length > 0 ? Limits : "none")}");
-        output.WriteLine($"writer   {(Writer.Length > 0 ? Writer : "none")}");
-        output.WriteLine($"lock     {Lock}");
-        output.WriteLine($"state    {State}");
-        foreach ((string key, string value) in Labels)
-        {
-            output.WriteLine($"label    {key}={value}");
-        }
+    public IEnumerable<string> Format() =>
+    [
+        $"volume  {Volume}",
+        $"state   {State}",
+        $"lock    {Lock}, {(LockOwners.Count == 0 ? "not held" : $"held by {string.Join(", ", LockOwners)}")}",
+        .. Users.Count == 0 ? ["open    no"] : TextTable.Format(
+            "HOST|CLIENT|PROCESS|SINCE|SNAPSHOT|MODE", Users,
+            static u => [u.Host, u.Entity, u.Process, FormatTimestamp(u.SinceUnixMs), u.Snapshot, u.Mode]).Prepend(""),
+    ];
+}
 
-        if (Parent is not null)
-        {
-            output.WriteLine($"parent   {Parent}");
-        }
+/// <param name="Snapshot">The snapshot that the process has open, or null for the volume itself.</param>
+internal sealed record VolumeUserView(string Host, string Entity, string Process, long SinceUnixMs, string? Snapshot, string Mode);
 
-        if (Keep is { Count: > 0 })
-        {
-            output.WriteLine($"schedule {string.Join(' ', Keep)}");
-        }
+/// <param name="Name">The name, or empty if the snapshot is identified only by its number.</param>
+/// <param name="Held">The bytes used exclusively by this snapshot, per replica. Null if they were not counted.</param>
+internal sealed record SnapshotView(string Volume, string Name, long Number, long CreatedUnixMs, long Size, long? Held, bool Scheduled,
+    int Clones)
+{
+    public string Label => Name.Length > 0 ? Name : $"{Number}";
 
-        if (Snapshots is { Count: > 0 })
-        {
-            output.WriteLine();
-            SnapshotView.WriteTable(output, Snapshots);
-        }
-    }
+    public static SnapshotView From(VolumeSnapshot s, long? held = null) =>
+        new($"{s.Volume.Pool}/{s.Volume.Name}", s.Name, s.Id, s.Created.ToUnixTimeMilliseconds(), s.Volume.Size, held, s.IsScheduled,
+            s.Clones);
 
-    private string Limits => string.Join(
-        ", ",
-        new[] { OpsLimit > 0 ? $"{UnitFormatter.FormatCount(OpsLimit)} ops/s" : "",
-            BytesLimit > 0 ? $"{UnitFormatter.FormatBytes(BytesLimit)}/s" : "" }
-            .Where(static l => l.Length > 0));
+    /// <summary>Formats a table. The space must have been counted for all of the snapshots or for none.</summary>
+    public static IEnumerable<string> Format(IReadOnlyList<SnapshotView> all) =>
+        TextTable.Format($"SNAPSHOT|>NUMBER|CREATED|>SIZE|{(all.Any(static s => s.Held is not null) ? ">UNIQUE|" : "")}RETENTION", all,
+            static s =>
+        [
+            s.Label, s.Number, FormatLocalTime(s.CreatedUnixMs), FormatBytes(s.Size), .. s.Held is { } held ? [FormatBytes(held)]
+                : (string[])[],
+            s.Scheduled ? "scheduled" : s.Clones > 0 ? $"used by {s.Clones} clone(s)" : "manual",
+        ]);
 
-    /// <summary>Returns the reason why I/O to a pool's volumes is blocked, or "ok" if it is not.</summary>
-    public static string GetPoolIoStatus(OsdMap map, string pool)
-    {
-        Pool? found = map.FindPool(pool);
-        int unavailablePgs = found is null
-            ? 0
-            : TakeoverProtocol.GetBarrierPgs(map, found.Id).Count(pg => !IsPgAvailable(map.MapPg(pg), found));
-        return map.Flags.HasFlag(OsdMapFlags.Pause) ? "I/O blocked: the cluster is paused"
-            : unavailablePgs > 0 ? $"I/O blocked: {unavailablePgs} of {found!.PgNum} PGs are below min_size (see 'cairn health detail')"
-            : found is not null && found.Flags.HasFlag(PoolFlags.Full) ? "writes blocked: the pool is full"
-            : map.Flags.HasFlag(OsdMapFlags.Full) ? "writes blocked: the cluster is full"
-            : OkState;
-    }
-
-    private static bool IsPgAvailable(PgMapping mapping, Pool pool) =>
-        mapping.ActingPrimary.IsValid && mapping.Acting.Count(static o => o.IsValid) >= pool.MinSize;
+    public static string FormatLocalTime(long unixMs) =>
+        $"{DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}";
 }

@@ -1,4 +1,6 @@
+using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Snapshots;
 
 namespace Cairn.Monitor.State.Applying;
 
@@ -20,6 +22,9 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
 
     /// <summary>The entity whose join token was redeemed; otherwise empty.</summary>
     public string RedeemedEntity { get; init; } = "";
+
+    /// <summary>The ID of the operation that was started, or 0.</summary>
+    public ulong Operation { get; init; }
 
     /// <summary>The reply to a volume command, or null.</summary>
     public Maps.Volumes.VolumeReply? Volume { get; init; }
@@ -56,13 +61,14 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
 
     public CommandResult ToWire() => new()
     {
-        Status = Status, Message = Message, Epoch = Epoch, Osd = Osd, Pool = Pool, Snapshot = Snapshot,
+        Status = Status, Message = Message, Epoch = Epoch, Osd = Osd, Pool = Pool, Snapshot = Snapshot, Operation = Operation,
         Generation = Generation, RedeemedEntity = RedeemedEntity, ErrorNumber = (uint)(Code ?? 0), Volume = Volume,
     };
 
     public static ChangeResult FromWire(CommandResult result) => new(result.Status, result.Message)
     {
         Osd = result.Osd, Pool = result.Pool, Snapshot = result.Snapshot, Epoch = result.Epoch, Volume = result.Volume,
+        Operation = result.Operation,
         Generation = result.Generation, RedeemedEntity = result.RedeemedEntity, Code = ErrorCodes.FromNumber(result.ErrorNumber),
     };
 }

@@ -5,6 +5,7 @@ using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 using Cairn.Monitor.State.Crashes;
+using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Wire;
 
@@ -33,6 +34,8 @@ internal sealed class Draft
         Log = previousState.Log;
         Crashes = previousState.Crashes;
         Volumes = previousState.Volumes;
+        Operations = previousState.Operations;
+        SafetyRevision = previousState.SafetyRevision;
     }
 
     public MonitorState PreviousState { get; }
@@ -85,6 +88,10 @@ internal sealed class Draft
     public CrashReportStore Crashes { get; set; }
 
     public Volumes.VolumeCatalog Volumes { get; set; }
+
+    public OperationTable Operations { get; set; }
+
+    public ulong SafetyRevision { get; set; }
 
     /// <summary>The epoch before which the history can be trimmed, or none if no trim was requested.</summary>
     public Epoch TrimBefore { get; set; }

@@ -10,8 +10,10 @@ using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Quotas;
 using Cairn.Monitor.State.Records;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
@@ -75,7 +77,13 @@ internal static class EntryApplier
         ChangeResult[] results = new ChangeResult[entry.Changes.Count];
         for (int i = 0; i < results.Length; i++)
         {
-            results[i] = ApplyChange(draft, entry.Changes[i], resultCache, newCommands, results, i);
+            Change change = entry.Changes[i];
+            bool isDestructive = featureLevel >= FeatureGates.Administration
+                && (change.HasCheckedRevision || (change.Command is { } command && SafetyPolicy.IsForced(command) is not null));
+            results[i] = isDestructive && change.HasCheckedRevision && change.CheckedRevision != draft.SafetyRevision
+                ? ChangeResult.RetryLater(ErrorCode.ConcurrentChange, "another destructive change was applied after the safety check")
+                : ApplyChange(draft, change, resultCache, newCommands, results, i);
+            draft.SafetyRevision += isDestructive && results[i].Status == CommandStatus.Ok ? 1u : 0;
         }
 
         RemoveExpired(draft);
@@ -119,6 +127,8 @@ internal static class EntryApplier
             Log = TrimLog(draft),
             Crashes = draft.Crashes,
             Volumes = draft.Volumes,
+            Operations = draft.Operations,
+            SafetyRevision = draft.SafetyRevision,
         };
         return new AppliedEntry(after, results, draft.Events);
     }
@@ -148,6 +158,7 @@ internal static class EntryApplier
         Change.KindOneofCase.CatalogFreeze => CatalogLoader.Freeze(draft, change.CatalogFreeze),
         Change.KindOneofCase.CatalogLoad => CatalogLoader.Load(draft, change.CatalogLoad),
         Change.KindOneofCase.HandlesExpired => VolumeOpenHandler.Expire(draft, change.HandlesExpired),
+        Change.KindOneofCase.OperationStep => OperationHandler.Advance(draft, change.OperationStep),
         Change.KindOneofCase.TrimMaps => RequestMapTrim(draft, change.TrimMaps),
         Change.KindOneofCase.Genesis => ChangeResult.Exists("the cluster has already been created"),
         Change.KindOneofCase.Expire => ChangeResult.Ok(),
@@ -197,10 +208,13 @@ internal static class EntryApplier
         OsdMap map = draft.Map;
         try
         {
-            return command.Volume is not null
-                ? VolumeCommandHandler.Apply(draft, command, change.Sender?.Entity ?? "")
+            string entity = change.Sender?.Entity ?? "";
+            ChangeResult result = command.Volume is not null
+                ? VolumeCommandHandler.Apply(draft, command, entity)
                 : PoolIdentityHandler.Validate(draft, command) ?? CatalogLoader.RefuseLegacyCommand(draft, command)
-                    ?? CommandDispatcher.Apply(draft, command);
+                    ?? CommandDispatcher.Apply(draft, command, entity);
+            OperationHandler.TrackCaRotation(draft, map.Revocations.TrustedCas, entity);
+            return result;
         }
         catch (CrushException refused)
         {

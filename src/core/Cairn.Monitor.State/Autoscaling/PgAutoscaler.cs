@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Numerics;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Balancing;
 using Cairn.Monitor.State.Stats;
 

@@ -4,14 +4,18 @@ using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Operations;
 
 namespace Cairn.Monitor.State.Commands;
 
 /// <summary>Dispatches each command to its handler.</summary>
 internal static class CommandDispatcher
 {
-    public static ChangeResult Apply(Draft draft, Command command) => command.ActionCase switch
+    public static ChangeResult Apply(Draft draft, Command command, string entity) => command.ActionCase switch
     {
+        Command.ActionOneofCase.OperationStart => OperationHandler.Start(draft, command.OperationStart, entity),
+        Command.ActionOneofCase.OperationCancel => OperationHandler.Cancel(draft, command.OperationCancel, entity),
+
         Command.ActionOneofCase.OsdCreate => OsdLifecycleHandler.Create(draft, command.OsdCreate),
         Command.ActionOneofCase.OsdDestroy => OsdLifecycleHandler.Destroy(draft, command.OsdDestroy),
         Command.ActionOneofCase.OsdRemove => OsdLifecycleHandler.Remove(draft, command.OsdRemove),

@@ -103,6 +103,7 @@ internal static class OsdBootHandler
             BootDelayedUntilUnixMs = 0,
             WeightBeforeOut = canMarkIn && (weight > 0 || draft.FeatureLevel < FeatureGates.PreservedWeights) ? 0 : record.WeightBeforeOut,
             Incarnation = boot.Incarnation,
+            Disk = draft.FeatureLevel >= FeatureGates.Administration ? boot.Disk : null,
             FeatureLevel = draft.FeatureLevel >= FeatureGates.LinearHistory ? boot.FeatureLevel : 0,
         });
         UpdateLocation(draft, osd, boot);

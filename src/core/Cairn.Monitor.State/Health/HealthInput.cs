@@ -58,6 +58,9 @@ public sealed record HealthInput(
     /// <summary>One sentence for each pool whose volume directory the leader has been unable to read or write for some time.</summary>
     public IReadOnlyList<string> CatalogProblems { get; init; } = [];
 
+    /// <summary>The long operations that have made no progress for some time.</summary>
+    public IReadOnlyList<(ulong Id, string Blocker)> StalledOperations { get; init; } = [];
+
     /// <summary>The maps that OSDs have but the monitors have lost, or null if there are none.</summary>
     public LostHistory? LostHistory { get; init; }
 }

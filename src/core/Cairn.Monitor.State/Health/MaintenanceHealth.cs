@@ -19,6 +19,12 @@ internal static class MaintenanceHealth
                     + $"unset it with 'cairn osd unset-group noout {osd}'"),
             ],
             n => $"{n} OSD(s) have the noout flag set");
+        checks.AddIfAny(
+            "OPERATION_STALLED",
+            HealthSeverity.HealthWarn,
+            [.. input.StalledOperations.Select(
+                static o => $"operation {o.Id}: {o.Blocker}; to undo it, run 'cairn operation cancel {o.Id}'")],
+            n => $"{n} operation(s) are making no progress");
         string[] hosts = [.. input.State.InMaintenance.Select(osd => GetHostName(input.Map, osd)).Distinct().Order(StringComparer.Ordinal)];
         checks.AddIfAny(
             "HOST_IN_MAINTENANCE",

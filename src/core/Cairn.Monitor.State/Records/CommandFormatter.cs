@@ -30,6 +30,11 @@ public static class CommandFormatter
         Action.OsdReweight => $"osd reweight {command.OsdReweight.Osd} {FormatNumber(command.OsdReweight.Weight)}",
         Action.OsdPrimaryAffinity =>
             $"osd primary-affinity {command.OsdPrimaryAffinity.Osd} {FormatNumber(command.OsdPrimaryAffinity.Affinity)}",
+        Action.OperationStart when command.OperationStart is var start => start.Kind == OperationKind.RemoveHost
+            ? $"host rm {start.Host}"
+            : $"osd {$"{start.Kind}".ToLowerInvariant()} {FormatList(start.Osds.Select(static id => $"osd.{id}"))}"
+                + $"{(start.SkipDrain ? " --now" : "")}{FormatForceFlag(start.Force)}",
+        Action.OperationCancel => $"operation cancel {command.OperationCancel.Id}{FormatForceFlag(command.OperationCancel.Force)}",
         Action.ChangeFlags => FormatFlags(command.ChangeFlags),
         Action.OsdMaintenance => FormatMaintenance(command.OsdMaintenance),
         Action.SetFullRatios => FormatRatios(command.SetFullRatios),

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Safety;

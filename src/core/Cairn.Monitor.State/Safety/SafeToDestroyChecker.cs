@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Safety;

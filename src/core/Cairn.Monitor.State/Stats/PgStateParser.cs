@@ -1,3 +1,5 @@
+using Cairn.Maps.Stats;
+
 namespace Cairn.Monitor.State.Stats;
 
 /// <summary>
@@ -25,11 +27,7 @@ internal sealed class PgStateParser
             return states;
         }
 
-        foreach (string name in text.Split('+'))
-        {
-            states |= ParseStateName(name);
-        }
-
+        states = PgStateNames.Parse(text);
         if (_known.Count < MaxCached)
         {
             _known[text] = states;
@@ -37,22 +35,4 @@ internal sealed class PgStateParser
 
         return states;
     }
-
-    private static PgStates ParseStateName(string name) => name switch
-    {
-        "active" => PgStates.Active,
-        "clean" => PgStates.Clean,
-        "peering" => PgStates.Peering,
-        "down" => PgStates.Down,
-        "incomplete" => PgStates.Incomplete,
-        "degraded" => PgStates.Degraded,
-        "undersized" => PgStates.Undersized,
-        "stale" => PgStates.Stale,
-        "inconsistent" => PgStates.Inconsistent,
-        "recovery_unfound" or "backfill_unfound" => PgStates.RecoveryUnfound,
-        "backfill_toofull" => PgStates.BackfillTooFull,
-        "recovery_toofull" => PgStates.RecoveryTooFull,
-        "unknown" => PgStates.Unknown,
-        _ => PgStates.None, // No check needs the other states: remapped, backfilling, scrubbing, ...
-    };
 }

@@ -69,8 +69,9 @@ internal sealed class MonitorDaemon(
         gateway.Advice = () => bootstrap.Advice;
         VolumeDirectoryTask directories = new(node, proposer, feed, CreateClient, () => historyGuard.LostHistory is not null, time);
         VolumeRpcHandler volumes = new(node, proposer, feed, directories, time);
+        OperationRunner operations = new(leaderState, identity, time);
         LeaderTaskRunner leaderTasks = new(
-            node, proposer, feed, leaderState, featureLevels, bootstrap, volumes, settingsProvider, clock, _logger);
+            node, proposer, feed, leaderState, featureLevels, bootstrap, volumes, operations, settingsProvider, clock, _logger);
         node.Cluster.LeaderChanged += (_, _) => leaderTasks.Wake(); // A new leader reports no status until it has started its tasks.
         BalancerTask balancer = new(node, proposer, feed, leaderState, settingsProvider, time, _logger);
         AutoscalerTask autoscaler = new(node, proposer, feed, leaderState, settingsProvider, time, _logger);
@@ -88,11 +89,11 @@ internal sealed class MonitorDaemon(
         MonitorJoinTask joins = new(node, proposer, members, gateway, feed, settings, time, _logger);
         HealthReportBuilder health = new(
             node, leaderState, historyGuard, settingsProvider, members, featureLevels, joins, statPoller, clocks, exitReports, history,
-            volumes, time);
+            volumes, operations, time);
         StatusRpcHandler status = new(node, feed, leaderState, settingsProvider, monitors, health);
         metricsHandler = new MonitorMetricsHandler(
             node, feed, leaderState, settingsProvider, health, status, statCollector, gateway, members, time);
-        SafetyRpcHandler safety = new(status, monitors, statPoller, feed, leaderState);
+        SafetyRpcHandler safety = new(status, monitors, statPoller, feed, leaderState, operations);
         CrashRpcHandler crashRpcHandler = new(node, proposer, gateway, feed, time);
         HealthRecorder recorder = new(proposer, feed, clock);
         HealthWatcher healthWatcher = new(node, events, status, gateway, history, exitReports, recorder, time, _logger);

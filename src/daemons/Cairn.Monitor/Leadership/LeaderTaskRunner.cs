@@ -27,6 +27,7 @@ internal sealed class LeaderTaskRunner(
     FeatureLevelNegotiator featureLevels,
     ClusterBootstrapGuard bootstrap,
     VolumeRpcHandler volumes,
+    OperationRunner operations,
     MonitorSettingsProvider settings,
     ClusterClock clock,
     ILogger logger)
@@ -162,6 +163,7 @@ internal sealed class LeaderTaskRunner(
         changes.AddRange(
             TrimCompletionDetector.Evaluate(map, () => GetPgViews(map)).Select(trimmed => new Change { SnapshotsTrimmed = trimmed }));
         changes.AddRange(volumes.Evaluate(state));
+        changes.AddRange(operations.Evaluate(state, () => GetPgViews(map)));
         if (SnapshotScheduleEvaluator.FindDueSchedules(map, state.Volumes, clock.WallMs).Any()
             && now - _snapshotsDueAt >= SnapshotRetryIntervalMs)
         {

@@ -62,28 +62,6 @@ internal sealed class CommandRpcHandler(
                 $"cannot mute {mute.Code}: the health check is not active; use --sticky to mute it in advance").ToWire();
         }
 
-        int? removedOsd = command.OsdRemove is { Confirm: false } removed ? removed.Osd
-            : command.OsdDestroy is { Confirm: false } destroyed ? destroyed.Osd
-            : null;
-        if (!isRetry && removedOsd is { } osd && await safety.CheckSafeToDestroyAsync(new OsdId(osd), cancellationToken) is { } stillNeeded)
-        {
-            return ChangeResult.Refused(
-                ErrorCode.UnsafeToDestroy, $"{stillNeeded}; wait until the OSD is safe to destroy, or pass --yes-i-really-mean-it")
-                    .ToWire();
-        }
-
-        if (!isRetry && command.OsdMaintenance is { Maintenance: true, Release: false, Force: false } maintenance
-            && await safety.CheckMaintenanceAsync(maintenance, cancellationToken) is { } unsafeReason)
-        {
-            return ChangeResult.Refused(
-                ErrorCode.UnsafeToStop, $"{unsafeReason}. Nothing was changed; use --force to enter maintenance mode anyway").ToWire();
-        }
-
-        if (!isRetry && command.PoolRemove is { } pool && await safety.CheckPoolRemovalAsync(pool, cancellationToken) is { } contents)
-        {
-            return ChangeResult.Refused(ErrorCode.ConfirmationRequired, contents).ToWire();
-        }
-
         if (!isRetry && await members.PrepareCommandAsync(command, cancellationToken) is { } membershipError)
         {
             return ChangeResult.Refused(membershipError.Code, membershipError.Message).ToWire();
@@ -95,8 +73,13 @@ internal sealed class CommandRpcHandler(
             return ChangeResult.Refused(ErrorCode.CertificateInvalid, caError).ToWire();
         }
 
-        ChangeResult result = await proposer.ProposeAsync(
-            new Change { Command = settings.Current.Pools.ApplyTo(command), Sender = sender }, cancellationToken);
+        Change change = new() { Command = settings.Current.Pools.ApplyTo(command), Sender = sender };
+        ChangeResult result;
+        do
+        {
+            result = await safety.CheckAsync(change, cancellationToken) ?? await proposer.ProposeAsync(change, cancellationToken);
+        }
+        while (result is { Retry: true, Code: ErrorCode.ConcurrentChange });
         if (result.Status == CommandStatus.Ok && !isRetry)
         {
             MonitorLog.CommandCompleted(logger, caller, command.ActionCase, result.Message);

@@ -27,6 +27,7 @@ internal sealed class HealthReportBuilder(
     ExitReportRegistry exitReports,
     HealthHistory history,
     VolumeRpcHandler volumes,
+    OperationRunner operations,
     TimeProvider time)
 {
     /// <param name="isProvisional">Whether this monitor has not received all reports yet.</param>
@@ -71,6 +72,7 @@ internal sealed class HealthReportBuilder(
         Versions = featureLevels.GetMixedVersions(stats),
         LostHistory = historyGuard.LostHistory,
         BlockedVolumes = volumes.BlockedVolumes,
+        StalledOperations = operations.GetStalled(),
         CatalogProblems = volumes.CatalogProblems,
     };
 }

@@ -10,6 +10,7 @@ using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Wire;
 using Cairn.Monitor.Volumes;
 using Cairn.Security;
 using Grpc.Core;
@@ -224,6 +225,13 @@ internal sealed class MonitorRpcService(
         await RequireAccessAsync(context, Access.Read);
         return await leader.RouteToLeaderAsync(
             context, token => safety.CheckAsync(request, token), (client, options) => client.AskSafetyAsync(request, options));
+    }
+
+    public override async Task<ListOperationsReply> ListOperations(ListOperationsRequest request, ServerCallContext context)
+    {
+        await RequireAccessAsync(context, Access.Read);
+        return await leader.RouteToLeaderAsync(
+            context, safety.ListOperationsAsync, (client, options) => client.ListOperationsAsync(request, options));
     }
 
     public override async Task<BackupReply> Backup(BackupRequest request, ServerCallContext context)

@@ -28,6 +28,8 @@ internal sealed class OsdRpcHandler(
     MonitorSettings settings,
     TimeProvider time)
 {
+    private const int MaxDiskBytes = 512;
+
     private readonly OsdExitVerifier _exitVerifier = new(leaderState, leaderTasks.Wake, time);
 
     public async Task<OsdBootReply> HandleBootAsync(OsdBootRequest request, uint generation, CancellationToken cancellationToken)
@@ -57,6 +59,7 @@ internal sealed class OsdRpcHandler(
             Incarnation = request.Incarnation,
             FeatureLevel = request.FeatureLevel,
             Generation = generation,
+            Disk = request.Disk?.CalculateSize() <= MaxDiskBytes ? request.Disk : null,
         };
         if (request.UpdateCrush)
         {

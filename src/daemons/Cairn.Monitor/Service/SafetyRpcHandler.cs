@@ -5,139 +5,92 @@ using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Leadership;
 using Cairn.Monitor.Raft;
+using Cairn.Monitor.State;
+using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
+using Cairn.Monitor.State.Wire;
 using Grpc.Core;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Checks on the leader whether daemons can safely be stopped or destroyed.</summary>
+/// <summary>Gives the leader's statistics to <see cref="SafetyPolicy"/>.</summary>
 internal sealed class SafetyRpcHandler(
-    StatusRpcHandler status, MonStatRpcHandler monitors, MonitorStatPoller statPoller, StateFeed feed, LeaderState leaderState)
+    StatusRpcHandler status, MonStatRpcHandler monitors, MonitorStatPoller statPoller, StateFeed feed, LeaderState leaderState,
+    OperationRunner operations)
 {
     private const int MaxDetailLines = 1000;
 
-    public Task<SafetyReply> CheckAsync(SafetyRequest request, CancellationToken cancellationToken) =>
-        CheckAsync(request, [.. feed.State.InMaintenance], cancellationToken);
-
-    /// <summary>
-    /// Checks whether the OSDs can stop together with the monitors on their hosts. It records in the command which OSDs it counted as
-    /// already in maintenance.
-    /// </summary>
-    /// <returns>The reason why they cannot stop, or null if they can.</returns>
-    public async Task<string?> CheckMaintenanceAsync(OsdMaintenance maintenance, CancellationToken cancellationToken)
+    public async Task<SafetyReply> CheckAsync(SafetyRequest request, CancellationToken cancellationToken)
     {
-        OsdId[] inMaintenance = [.. feed.State.InMaintenance];
-        maintenance.AlreadyInMaintenance.Clear();
-        maintenance.AlreadyInMaintenance.AddRange(inMaintenance.Select(static osd => osd.Value));
-        SafetyRequest request = new()
-        {
-            Osds = { maintenance.Osds },
-            Buckets = { OsdHostResolver.GetCrushHosts(feed.State.Map!, maintenance.Osds.Select(static id => new OsdId(id))) },
-        };
-        return await CheckAsync(request, inMaintenance, cancellationToken) is { Safe: false } reply ? reply.Reason : null;
-    }
-
-    /// <returns>The reason why a down OSD cannot be removed without confirmation, or null if it is safe.</returns>
-    public async Task<string?> CheckSafeToDestroyAsync(OsdId osd, CancellationToken cancellationToken)
-    {
-        (OsdMap map, PgView[] pgs) = await status.GetPgsAsync(cancellationToken);
-        return map.IsUp(osd) ? null : SafeToDestroyChecker.Check(map, [osd], pgs).Reason; // An OSD that is up is refused elsewhere.
-    }
-
-    /// <returns>The reason why a pool cannot be removed without confirmation, or null if its PGs have reported no objects.</returns>
-    public async Task<string?> CheckPoolRemovalAsync(PoolRemove command, CancellationToken cancellationToken)
-    {
-        // The state machine has more specific refusals for the other cases, such as a pool with volumes.
-        if (command.Confirm || command.Force || command.ConfirmName != command.Name
-            || feed.State.Map!.FindPool(command.Name) is not { } pool || pool.Flags.HasFlag(PoolFlags.NoDelete)
-            || feed.State.Volumes.Pools.GetValueOrDefault(pool.Id) is { Volumes.IsEmpty: false })
-        {
-            return null;
-        }
-
-        (_, PgView[] pgs) = await GetReportedPgsAsync(cancellationToken);
-        long objects = pgs.Where(v => v.Pg.Pool == pool.Id).Sum(static v => (long)(v.Stat?.Objects ?? 0))
-            - (pool.Flags.HasFlag(PoolFlags.VolumeCatalog) ? 1 : 0); // The empty volume directory.
-        return objects > 0
-            ? $"pool '{pool.Name}' contains {objects} object(s); use --yes-i-really-mean-it to delete them permanently"
-            : null;
-    }
-
-    /// <param name="inMaintenance">
-    /// The OSDs in maintenance. They may still be running, but they and the monitors on their hosts may stop at any moment.
-    /// </param>
-    private async Task<SafetyReply> CheckAsync(SafetyRequest request, OsdId[] inMaintenance, CancellationToken cancellationToken)
-    {
-        (OsdMap map, PgView[] pgs) = await GetReportedPgsAsync(cancellationToken);
-        MonStatReply stat = monitors.GetMonStat();
-        OsdId[] osds = [.. ResolveOsds(request, map).Distinct()];
-        string[] names = request.Kind == SafetyCheckKind.Stop ? [.. ResolveMonitors(request, map, stat)] : [];
-        SafetyVerdict safetyVerdict = request.Kind == SafetyCheckKind.Destroy
-            ? SafeToDestroyChecker.Check(map, osds, pgs)
-            : CheckOkToStop(map, pgs, stat, osds, names, inMaintenance);
-        SafetyReply reply = new() { Safe = safetyVerdict.Reason is null, Reason = safetyVerdict.Reason ?? "" };
-        (reply.ErrorNumber, reply.DetailCount) = ((uint)(safetyVerdict.Code ?? 0), (uint)safetyVerdict.Detail.Length);
-        reply.Detail.AddRange(safetyVerdict.Detail.Take(MaxDetailLines));
+        (MonitorState state, ClusterObservation seen) = await ObserveAsync(true, request.Buckets.Count > 0, cancellationToken);
+        OsdId[] osds = [.. ResolveOsds(request, state.Map!).Distinct()];
+        string[] names = request.Kind == SafetyCheckKind.Stop ? [.. ResolveMonitors(request, state.Map!, seen)] : [];
+        SafetyVerdict verdict = request.Kind == SafetyCheckKind.Destroy
+            ? SafeToDestroyChecker.Check(state.Map!, osds, seen.Pgs)
+            : SafetyPolicy.CheckOkToStop(state, osds, names, seen);
+        SafetyReply reply = new() { Safe = verdict.Reason is null, Reason = verdict.Reason ?? "" };
+        (reply.ErrorNumber, reply.DetailCount) = ((uint)(verdict.Code ?? 0), (uint)verdict.Detail.Length);
+        reply.Detail.AddRange(verdict.Detail.Take(MaxDetailLines));
         reply.Daemons.AddRange([.. osds.Select(o => o.ToString()), .. names.Select(n => $"mon.{n}")]);
         return reply;
     }
 
-    private SafetyVerdict CheckOkToStop(OsdMap map, PgView[] pgs, MonStatReply stat, OsdId[] osds, string[] names, OsdId[] inMaintenance)
+    /// <inheritdoc cref="SafetyPolicy.Check"/>
+    public async Task<ChangeResult?> CheckAsync(Change change, CancellationToken cancellationToken)
     {
-        string[] hosts = [.. OsdHostResolver.GetCrushHosts(map, inMaintenance.Except(osds))];
-        SafetyVerdict safetyVerdict = osds.Any(map.IsUp)
-            ? OkToStopChecker.Check(map, [.. osds.Union(inMaintenance)], pgs)
-            : SafetyVerdict.Safe;
-        if (safetyVerdict.Reason is null && names.Length > 0)
+        if (SafetyPolicy.IsForced(change.Command) != false)
         {
-            safetyVerdict = QuorumSafetyChecker.Check(
-                [.. stat.Monitors.Where(static m => !m.Joining).Select(static m => m.Name)],
-                stat.Monitors.Where(m => m.InQuorum).Select(m => m.Name),
-                [.. names.Union(GetColocatedMonitors(map, inMaintenance.Except(osds)))]);
+            return null;
         }
 
-        return safetyVerdict.Reason is null || hosts.Length == 0
-            ? safetyVerdict
-            : safetyVerdict with { Reason = $"{safetyVerdict.Reason} (already in maintenance mode: {string.Join(", ", hosts)})" };
+        bool needsHosts = change.Command is { OsdMaintenance: not null } or { OperationStart.Kind: OperationKind.RemoveHost };
+        (MonitorState state, ClusterObservation seen) =
+            await ObserveAsync(SafetyPolicy.NeedsReports(change.Command), needsHosts, cancellationToken);
+        return SafetyPolicy.Check(state, change, seen);
     }
 
-    // OSDs report all their PGs to a new leader within seconds. Until then, it gives no verdict.
-    private async Task<(OsdMap Map, PgView[] Pgs)> GetReportedPgsAsync(CancellationToken cancellationToken)
+    public async Task<ListOperationsReply> ListOperationsAsync(CancellationToken cancellationToken)
     {
-        (OsdMap map, PgView[] pgs) = await status.GetPgsAsync(cancellationToken);
-        return status.IsProvisional && Array.Exists(pgs, static v => v.Stat is null)
-            ? throw new NotRaftLeaderException("the new leader has not received reports for all PGs yet")
-            : (map, pgs);
+        await status.ConfirmLeadershipAsync(cancellationToken);
+        return operations.List(feed.State);
+    }
+
+    // Daemons report to a new leader within seconds. Until then, it gives no verdict that depends on them.
+    private async Task<(MonitorState State, ClusterObservation Seen)> ObserveAsync(
+        bool needsPgs, bool needsHosts, CancellationToken cancellationToken)
+    {
+        await status.ConfirmLeadershipAsync(cancellationToken);
+        MonitorState state = feed.State;
+        ClusterObservation seen = new(
+            status.GetPgViews(state.Map ?? throw new NotRaftLeaderException("the cluster has not been initialized yet")),
+            leaderState.ReadStats(static (stats, _) => stats.Osds.ToArray()),
+            [
+                .. monitors.GetMonStat().Monitors.Select(
+                    m => new ObservedMonitor(m.Name, statPoller.Stats.GetValueOrDefault(m.Name)?.Host ?? "", m.InQuorum, m.Joining)),
+            ]);
+        bool isIncomplete = (needsPgs && seen.Pgs.Any(static v => v.Stat is null))
+            || (needsHosts && seen.Monitors.Any(m => m.IsInQuorum && !statPoller.Stats.ContainsKey(m.Name)));
+        return status.IsProvisional && isIncomplete
+            ? throw new NotRaftLeaderException("the new leader has not received reports from all daemons yet")
+            : (state, seen);
     }
 
     /// <summary>
     /// Returns the monitors that were specified by name or host, plus those on the hosts of the specified buckets, because they stop with
     /// the host.
     /// </summary>
-    private IEnumerable<string> ResolveMonitors(SafetyRequest request, OsdMap map, MonStatReply stat)
+    private static IEnumerable<string> ResolveMonitors(SafetyRequest request, OsdMap map, ClusterObservation seen)
     {
-        if (request.Buckets.Count > 0 && status.IsProvisional
-            && stat.Monitors.Any(m => m.InQuorum && !statPoller.Stats.ContainsKey(m.Name)))
-        {
-            throw new NotRaftLeaderException("the new leader has not received the monitors' host names yet");
-        }
-
-        string[] members = [.. stat.Monitors.Select(m => m.Name)];
-        string[] byName = [.. request.Monitors.Where(members.Contains)];
-        string[] byHost = [.. request.Monitors.Except(members).SelectMany(host => GetMonitorsOnHost(host) is { Length: > 0 } onHost
+        string[] members = [.. seen.Monitors.Select(m => m.Name)];
+        string[] byHost = [.. request.Monitors.Except(members).SelectMany(host => seen.GetMonitorsOnHost(host).ToArray() is [_, ..] onHost
             ? onHost
             : throw CreateNotFoundException(ErrorCode.MonitorNotFound, $"'{host}' is neither a monitor nor a monitor host"))];
-        IEnumerable<string> inBuckets = GetColocatedMonitors(map, ResolveOsds(new SafetyRequest { Buckets = { request.Buckets } }, map));
-        return byName.Concat(byHost).Concat(request.Buckets.SelectMany(GetMonitorsOnHost)).Concat(inBuckets).Intersect(members);
+        IEnumerable<string> inBuckets =
+            seen.GetColocatedMonitors(map, ResolveOsds(new SafetyRequest { Buckets = { request.Buckets } }, map));
+        return request.Monitors.Concat(byHost).Concat(request.Buckets.SelectMany(seen.GetMonitorsOnHost)).Concat(inBuckets)
+            .Intersect(members);
     }
-
-    private IEnumerable<string> GetColocatedMonitors(OsdMap map, IEnumerable<OsdId> osds) =>
-        OsdHostResolver.GetHostNames(map, osds, leaderState.ReadStats(static (stats, _) => stats.Osds.ToArray())).SelectMany(
-            GetMonitorsOnHost);
-
-    private string[] GetMonitorsOnHost(string host) =>
-        [.. statPoller.Stats.Where(m => string.Equals(m.Value.Host, host, StringComparison.OrdinalIgnoreCase)).Select(m => m.Key)];
 
     private static IEnumerable<OsdId> ResolveOsds(SafetyRequest request, OsdMap map)
     {

@@ -87,7 +87,7 @@ internal sealed class StatusRpcHandler(
         foreach (DfReply.Types.Osd osd in reply.Osds)
         {
             OsdRecord record = state.GetOsdRecord(new OsdId(osd.Osd_));
-            (osd.NoOut, osd.InMaintenance) = (record.NoOut, record.InMaintenance);
+            (osd.NoOut, osd.InMaintenance, osd.Disk) = (record.NoOut, record.InMaintenance, record.Disk);
         }
 
         return reply;
@@ -143,16 +143,8 @@ internal sealed class StatusRpcHandler(
         return [.. GetPgViews(map).Where(v => MatchesFilter(request, v)).Select(v => v.ToStat())];
     }
 
-    /// <summary>Returns the latest map and all of its PGs.</summary>
-    public async Task<(OsdMap Map, PgView[] Pgs)> GetPgsAsync(CancellationToken cancellationToken)
-    {
-        await ConfirmLeadershipAsync(cancellationToken);
-        (_, OsdMap map) = GetCurrentState();
-        return (map, GetPgViews(map));
-    }
-
     /// <summary>Confirms leadership, and that the statistics belong to the current term.</summary>
-    private async Task ConfirmLeadershipAsync(CancellationToken cancellationToken)
+    public async Task ConfirmLeadershipAsync(CancellationToken cancellationToken)
     {
         await node.ConfirmLeadershipAsync(cancellationToken);
         if (leaderState.Term != node.Term)
@@ -167,7 +159,7 @@ internal sealed class StatusRpcHandler(
         && request.States.All(view.State.Split('+').Contains)
         && (request.Pgs.Count == 0 || request.Pgs.Contains(view.Pg.ToString()));
 
-    private PgView[] GetPgViews(OsdMap map) => leaderState.GetPgViews(map, settings.Current.PgStaleAfterMs);
+    public PgView[] GetPgViews(OsdMap map) => leaderState.GetPgViews(map, settings.Current.PgStaleAfterMs);
 
     private static bool AddUsage(StatusReply reply, OsdMap map, ClusterStats stats, long now)
     {

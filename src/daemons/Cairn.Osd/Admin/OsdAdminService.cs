@@ -150,9 +150,14 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override Task<StopOsdReply> StopOsd(StopOsdRequest request, ServerCallContext context)
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All);
+        // The leader stops the OSDs of an operation. Clients of older releases do that themselves.
         EntityName caller = context.GetPeerEntity();
-        if (caller.Type != EntityType.Client)
+        if (caller.Type != EntityType.Monitor)
+        {
+            AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All);
+        }
+
+        if (caller.IsOsd)
         {
             throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to stop other OSDs"));
         }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net.Sockets;
 using Cairn.Hosting.Wire;
+using Cairn.Maps.Stats;
 using Cairn.Store.Tools;
 using Disk = Cairn.Hosting.Wire.ListDisksReply.Types.Disk;
 
@@ -50,6 +51,18 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         return ListDisksReply.Parser.ParseDelimitedFrom(response);
     }
 
+    /// <summary>Describes a disk without opening it.</summary>
+    /// <param name="path">The path of an entire disk, or an empty string, for which null is returned.</param>
+    public static OsdDisk? Describe(string path) => path.Length > 0 && Path.Combine("/sys/class/block", Path.GetFileName(path)) is var sys
+        ? new OsdDisk
+        {
+            Path = path,
+            Bytes = ulong.TryParse(ReadSysfsAttribute(sys, "size"), CultureInfo.InvariantCulture, out ulong size) ? size * SectorBytes : 0,
+            Model = ReadSysfsAttribute(sys, "device/model"),
+            Serial = ReadSerial(sys),
+        }
+        : null;
+
     /// <summary>Lists entire disks, as well as partitions and composite devices that contain a store.</summary>
     public List<Disk> List()
     {
@@ -90,8 +103,7 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
             Bytes = (ulong)bytes,
             DeviceClass = DeviceClassDetector.ReadDeviceClass(diskDirectory) ?? "",
             Model = ReadSysfsAttribute(diskDirectory, "device/model"),
-            Serial = ((string[])["device/serial", "serial", "device/wwid"]).Select(name => ReadSysfsAttribute(diskDirectory, name))
-                .FirstOrDefault(static text => text.Length > 0, ""),
+            Serial = ReadSerial(diskDirectory),
             UnavailableReason = GetUnavailableReason(sys, bytes, content),
         };
     }
@@ -105,6 +117,9 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         : ReadSysfsAttribute(sys, "removable") == "1" ? "is removable"
         : bytes < MinBytes ? "is smaller than 1 GiB"
         : "";
+
+    private static string ReadSerial(string sys) => ((string[])["device/serial", "serial", "device/wwid"])
+        .Select(name => ReadSysfsAttribute(sys, name)).FirstOrDefault(static text => text.Length > 0, "");
 
     private static bool HasEntries(string sys, string name) =>
         Directory.Exists(Path.Combine(sys, name)) && Directory.EnumerateFileSystemEntries(Path.Combine(sys, name)).Any();

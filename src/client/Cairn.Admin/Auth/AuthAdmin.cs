@@ -1,0 +1,141 @@
+using Cairn.Admin.Connection;
+using Cairn.Common;
+using Cairn.Hosting.Certificates;
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+
+namespace Cairn.Admin.Auth;
+
+/// <summary>
+/// Manages the cluster's CA and certificates, which are files, and client capabilities, which the monitors store. An entity is named
+/// "mon.a", "osd.3" or "client.backup".
+/// </summary>
+public sealed class AuthAdmin
+{
+    private readonly MonitorConnection _monitors;
+
+    internal AuthAdmin(MonitorConnection monitors) => _monitors = monitors;
+
+    /// <summary>The directory that contains this client's certificate and the CA's.</summary>
+    public string TlsDirectory => _monitors.Config.TlsDirectory;
+
+    /// <summary>Creates the CA of a new cluster, as ca.crt and ca.key in a directory.</summary>
+    public static CertificateFiles CreateCa(string tlsDirectory, Guid fsid)
+    {
+        ClusterCa.Create(tlsDirectory, fsid, TimeProvider.System).Dispose();
+        return new CertificateFiles("ca", tlsDirectory);
+    }
+
+    /// <summary>Extends the validity period of the CA certificate in a directory. Issued certificates remain valid.</summary>
+    public static CertificateFiles RenewCa(string tlsDirectory)
+    {
+        using ClusterCa ca = ClusterCa.Open(tlsDirectory);
+        ca.Renew(tlsDirectory, TimeProvider.System);
+        return new CertificateFiles("ca", tlsDirectory);
+    }
+
+    /// <summary>Generates a key on this host, and obtains its certificate with a join token.</summary>
+    /// <param name="configFile">The configuration file, which is created if it does not exist.</param>
+    /// <exception cref="AdminException">The token is invalid or used, or the file belongs to another cluster.</exception>
+    public static Task<CertificateFiles> JoinAsync(string token, string configFile, CancellationToken cancellationToken = default) =>
+        JoinTokens.JoinAsync(token, configFile, cancellationToken);
+
+    /// <summary>Creates a single-use token that <see cref="JoinAsync"/> exchanges for a certificate on another host.</summary>
+    public async Task<JoinToken> CreateTokenAsync(CertificateRequest request, TimeSpan lifetime, CancellationToken cancellationToken =
+        default)
+    {
+        await WarnIfUnknownAsync(request.Entity, cancellationToken);
+        string text = JoinTokens.Format(await JoinTokens.CreateAsync(_monitors, request, lifetime, cancellationToken));
+        if (!request.KeepOld)
+        {
+            _monitors.Notify(
+                $"redeeming this token will revoke all other certificates for {request.Entity}; "
+                + "to keep them valid, create a token with --keep-old instead");
+        }
+
+        return new JoinToken($"{request.Entity}", text);
+    }
+
+    /// <summary>
+    /// Issues a key and a certificate. A host that has the CA key signs it, and needs no certificate of its own. Otherwise the monitors do.
+    /// </summary>
+    public Task<IssuedCertificate> IssueAsync(CertificateRequest request, IssueOptions options, CancellationToken cancellationToken =
+        default) =>
+        new CertificateIssuance(_monitors, request, options).RunAsync(cancellationToken);
+
+    /// <summary>Renews this client's certificate and updates its trusted CAs. Running daemons and clients do this automatically.</summary>
+    public async Task<CertificateFiles> RenewAsync(CancellationToken cancellationToken = default)
+    {
+        await _monitors.RenewCertificateAsync(cancellationToken);
+        return _monitors.Identity.SaveError is { } error
+            ? throw new AdminException(ErrorCode.IoError, $"cannot write the renewed certificate: {error}")
+            : new CertificateFiles($"{_monitors.Identity.Name}", TlsDirectory);
+    }
+
+    /// <summary>Revokes all certificates and join tokens of an entity. Capabilities are not removed.</summary>
+    /// <param name="confirm">See <see cref="CertificateRequest.Confirm"/>.</param>
+    public async Task<CommandOutcome> RevokeAsync(EntityName entity, bool confirm = false, CancellationToken cancellationToken = default)
+    {
+        if (entity == _monitors.Config.Entity && !confirm)
+        {
+            throw new AdminException(
+                ErrorCode.ConfirmationRequired,
+                $"cannot revoke {entity}: you would lock yourself out; pass --yes-i-really-mean-it to proceed, "
+                + $"or replace its certificates with 'cairn auth issue {entity}'");
+        }
+
+        await WarnIfUnknownAsync(entity, cancellationToken);
+        return await _monitors.ApplyAsync(new() { AuthRevoke = new() { Entity = $"{entity}", Confirm = confirm } }, cancellationToken);
+    }
+
+    /// <summary>Performs the next of the three steps of a CA rotation, and sends a notice about what to do before the next.</summary>
+    /// <param name="confirm">Whether to proceed even if some daemons are not ready, and will be locked out.</param>
+    public Task<CommandOutcome> RotateCaAsync(bool confirm = false, CancellationToken cancellationToken = default) =>
+        CaRotation.RunNextStepAsync(_monitors, confirm, cancellationToken);
+
+    /// <summary>Adds a client. It also needs a certificate.</summary>
+    public Task<CommandOutcome> AddClientAsync(string client, ClientCapabilities caps, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(new() { AuthAdd = new() { Entity = client, Caps = new() { Mon = caps.Mon, Osd = caps.Osd } } },
+            cancellationToken);
+
+    /// <summary>Replaces all capabilities of a client.</summary>
+    public Task<CommandOutcome> SetCapabilitiesAsync(string client, ClientCapabilities caps, CancellationToken cancellationToken =
+        default) =>
+        _monitors.ApplyAsync(new() { AuthCaps = new() { Entity = client, Caps = new() { Mon = caps.Mon, Osd = caps.Osd } } },
+            cancellationToken);
+
+    /// <summary>Removes a client's capabilities and revokes its certificates.</summary>
+    public Task<CommandOutcome> RemoveClientAsync(string client, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(new() { AuthRemove = new() { Entity = client } }, cancellationToken);
+
+    /// <summary>Lists the clients by name.</summary>
+    public async Task<IReadOnlyList<ClientInfo>> ListClientsAsync(CancellationToken cancellationToken = default)
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        return
+        [
+            .. from name in map.Auth.Keys.Union([ClientCaps.Administrator]).Order(StringComparer.Ordinal)
+               let caps = ClientCaps.Get(map, name)
+               select new ClientInfo(name, caps.Mon, caps.Osd, map.Revocations.JoinTokens.Count(t => t.Entity == name)),
+        ];
+    }
+
+    /// <summary>Gets one client.</summary>
+    /// <exception cref="AdminException">It does not exist.</exception>
+    public async Task<ClientInfo> GetClientAsync(string client, CancellationToken cancellationToken = default) =>
+        (await ListClientsAsync(cancellationToken)).FirstOrDefault(c => c.Entity == client)
+        ?? throw new AdminException(ErrorCode.ClientNotFound, $"{client} does not exist");
+
+    /// <summary>An unknown name is usually a typo. It is not an error, because the monitors have not seen every certificate.</summary>
+    private async Task WarnIfUnknownAsync(EntityName entity, CancellationToken cancellationToken)
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        IEnumerable<string> known =
+            [ClientCaps.Administrator, .. map.Auth.Keys, .. map.Monitors.Members.Select(m => $"mon.{m.Name}"),
+                .. map.GetOsdIds().Select(o => $"{o}")];
+        if (!known.Contains($"{entity}"))
+        {
+            _monitors.Notify($"{entity} does not exist in this cluster; run 'cairn auth ls' to list the clients");
+        }
+    }
+}

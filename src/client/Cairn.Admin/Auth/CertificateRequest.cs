@@ -1,0 +1,36 @@
+using Cairn.Common;
+using Cairn.Crush.Text;
+
+namespace Cairn.Admin.Auth;
+
+/// <summary>Describes a certificate to issue.</summary>
+/// <param name="Hosts">Host names or addresses to include, for an NBD server that uses TLS.</param>
+/// <param name="KeepOld">Whether the entity's existing certificates stay valid.</param>
+/// <param name="Confirm">
+/// Whether to proceed even if revoking them locks out a monitor, a running OSD, a client that has volumes open, or this client.
+/// </param>
+public sealed record CertificateRequest(EntityName Entity, IReadOnlyList<string> Hosts, bool KeepOld = false, bool Confirm = false);
+
+/// <summary>Where and how a certificate is issued.</summary>
+/// <param name="TlsDirectory">The directory that contains ca.crt.</param>
+/// <param name="OutputDirectory">The directory for the new files, or null for the same one.</param>
+/// <param name="Offline">Whether to use the CA key without contacting the monitors or revoking anything.</param>
+/// <param name="IfNeeded">Whether to do nothing if the output directory already has a valid certificate.</param>
+public sealed record IssueOptions(string TlsDirectory, string? OutputDirectory = null, bool Offline = false, bool IfNeeded = false);
+
+/// <summary>The result of issuing a certificate, which is in ENTITY.crt and ENTITY.key in the directory.</summary>
+/// <param name="IsNew">False if a valid certificate already existed.</param>
+public sealed record IssuedCertificate(string Entity, string TlsDirectory, bool RevokedPrevious, bool IsNew);
+
+/// <summary>The location of a certificate and its key: ENTITY.crt and ENTITY.key in the directory.</summary>
+public sealed record CertificateFiles(string Entity, string TlsDirectory);
+
+/// <summary>A join token. It is a secret until it has been redeemed.</summary>
+public sealed record JoinToken(string Entity, string Token);
+
+/// <summary>A client's capabilities for each service, such as "allow rw pool=backup". Empty means none.</summary>
+public sealed record ClientCapabilities(string Mon = "", string Osd = "");
+
+/// <summary>A client and its capabilities.</summary>
+/// <param name="OpenTokens">The number of unused join tokens for this client.</param>
+public sealed record ClientInfo(string Entity, string Mon, string Osd, int OpenTokens);

@@ -1,0 +1,57 @@
+namespace Cairn.Admin.Bench;
+
+/// <summary>
+/// Maps each operation of a run to a chunk of an object. The mapping is deterministic, so a run can be verified afterwards without a log.
+/// </summary>
+/// <param name="options">The parameters of the run.</param>
+/// <param name="seed">
+/// The seed for the random order. A run that repeated the order of an earlier run would find its data in the caches.
+/// </param>
+internal sealed class BenchPlan(BenchOptions options, ulong seed)
+{
+    /// <summary>The number of distinct chunks, or 0 for no limit.</summary>
+    public long ChunkCount => options.Objects * options.ChunksPerObject;
+
+    /// <summary>Returns the number of the chunk that an operation accesses.</summary>
+    public long GetChunkNumber(long operation) => ChunkCount switch
+    {
+        0 => operation,
+        _ when options.Pattern == BenchPattern.Sequential => operation % ChunkCount,
+        _ => (long)Math.BigMul(Hash(operation), (ulong)ChunkCount, out _), // This uses the upper bits.
+    };
+
+    public long GetObjectNumber(long chunk) => chunk / options.ChunksPerObject;
+
+    public int GetOffset(long chunk) => (int)(chunk % options.ChunksPerObject) * options.OpSize;
+
+    /// <summary>Whether an operation of a mixed run is a read.</summary>
+    /// <remarks>This uses the lower bits, so it is independent of the choice of chunk.</remarks>
+    public bool IsRead(long operation, int readPercent) => (uint)Hash(operation) % 100 < readPercent;
+
+    /// <summary>Returns the chunks that were written by acknowledged operations and not touched by a failed one.</summary>
+    public IReadOnlyList<long> GetAcknowledgedChunks(long operations, IReadOnlySet<long> failed)
+    {
+        HashSet<long> uncertain = [.. failed.Select(GetChunkNumber)];
+        HashSet<long> written = [];
+        for (long operation = 0; operation < operations && (ChunkCount == 0 || written.Count + uncertain.Count < ChunkCount); operation++)
+        {
+            long chunk = GetChunkNumber(operation);
+            if (!uncertain.Contains(chunk))
+            {
+                written.Add(chunk);
+            }
+        }
+
+        return [.. written];
+    }
+
+    /// <summary>Derives a pseudorandom number from the operation number, without a lookup table.</summary>
+    /// <remarks>Source: Steele, Lea, Flood, "Fast Splittable Pseudorandom Number Generators", 2014.</remarks>
+    private ulong Hash(long operation)
+    {
+        ulong mixed = seed + ((ulong)operation * 0x9E3779B97F4A7C15);
+        mixed = (mixed ^ (mixed >> 30)) * 0xBF58476D1CE4E5B9;
+        mixed = (mixed ^ (mixed >> 27)) * 0x94D049BB133111EB;
+        return mixed ^ (mixed >> 31);
+    }
+}

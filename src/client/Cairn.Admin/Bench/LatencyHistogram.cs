@@ -1,0 +1,97 @@
+using System.Numerics;
+
+namespace Cairn.Admin.Bench;
+
+/// <summary>
+/// Counts durations in buckets whose width is at most 1/64 of their value, so percentiles are accurate to 2 % and need only a few KiB
+/// regardless of the number of operations. Not thread-safe: each worker has its own histogram, and they are merged at the end.
+/// </summary>
+internal sealed class LatencyHistogram
+{
+    private const int SubBits = 6;
+    private const int SubBuckets = 1 << SubBits;
+
+    private readonly long[] _counts = new long[64 * SubBuckets];
+
+    public long Count { get; private set; }
+
+    public long MaxMicroseconds { get; private set; }
+
+    public long SumMicroseconds { get; private set; }
+
+    public void Add(TimeSpan duration)
+    {
+        long microseconds = Math.Max(0, (long)duration.TotalMicroseconds);
+        _counts[GetBucket(microseconds)]++;
+        Count++;
+        SumMicroseconds += microseconds;
+        MaxMicroseconds = Math.Max(MaxMicroseconds, microseconds);
+    }
+
+    public void Add(LatencyHistogram other)
+    {
+        for (int i = 0; i < _counts.Length; i++)
+        {
+            _counts[i] += other._counts[i];
+        }
+
+        Count += other.Count;
+        SumMicroseconds += other.SumMicroseconds;
+        MaxMicroseconds = Math.Max(MaxMicroseconds, other.MaxMicroseconds);
+    }
+
+    public double MeanMicroseconds => Count == 0 ? 0 : (double)SumMicroseconds / Count;
+
+    /// <summary>Returns the duration, in microseconds, that the given fraction of all samples did not exceed.</summary>
+    public long GetPercentile(double fraction)
+    {
+        long rank = (long)Math.Ceiling(fraction * Count);
+        long seen = 0;
+        for (int bucket = 0; bucket < _counts.Length; bucket++)
+        {
+            seen += _counts[bucket];
+            if (seen >= rank && seen > 0)
+            {
+                return Math.Min(GetUpperBound(bucket), MaxMicroseconds);
+            }
+        }
+
+        return MaxMicroseconds;
+    }
+
+    /// <summary>
+    /// Groups the samples by powers of two, starting with the first nonempty group. Each count covers the range from the previous bound up
+    /// to, but excluding, its own.
+    /// </summary>
+    public IEnumerable<(long BelowMicroseconds, long Count)> GroupByPowersOfTwo()
+    {
+        long below = 0;
+        for (int power = 0; below < Count; power++)
+        {
+            long count = 0;
+            for (int bucket = GetBucket((1L << power) >> 1); bucket < GetBucket(1L << power); bucket++)
+            {
+                count += _counts[bucket];
+            }
+
+            below += count;
+            if (below > 0)
+            {
+                yield return (1L << power, count);
+            }
+        }
+    }
+
+    // The first 64 buckets are one microsecond wide. After that, each power of two has 64 buckets.
+    private static int GetBucket(long value)
+    {
+        int shift = Math.Max(0, BitOperations.Log2((ulong)Math.Max(value, 1)) - SubBits);
+        return (shift * SubBuckets) + (int)(value >> shift);
+    }
+
+    private static long GetUpperBound(int bucket)
+    {
+        int shift = Math.Max(0, (bucket / SubBuckets) - 1);
+        return ((bucket - ((long)shift * SubBuckets)) << shift) + ((1L << shift) - 1);
+    }
+}

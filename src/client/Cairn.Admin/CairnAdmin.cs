@@ -1,0 +1,93 @@
+using Cairn.Admin.Auth;
+using Cairn.Admin.Bench;
+using Cairn.Admin.Config;
+using Cairn.Admin.Connection;
+using Cairn.Admin.Crush;
+using Cairn.Admin.Files;
+using Cairn.Admin.Hosts;
+using Cairn.Admin.Monitors;
+using Cairn.Admin.Operations;
+using Cairn.Admin.Osds;
+using Cairn.Admin.Pgs;
+using Cairn.Admin.Pools;
+using Cairn.Admin.Status;
+using Cairn.Admin.Support;
+using Cairn.Admin.Volumes;
+using Cairn.Client;
+
+namespace Cairn.Admin;
+
+/// <summary>Administers one cluster as one client. It is thread-safe, and connects on first use.</summary>
+/// <remarks>
+/// Any method that contacts the cluster throws <see cref="AdminException"/> if the monitors are unreachable, the client lacks the
+/// capability, or the request is refused.
+/// </remarks>
+public sealed class CairnAdmin : IAsyncDisposable
+{
+    private readonly MonitorConnection _connection;
+
+    /// <summary>Creates the object. It reads no file and opens no connection yet.</summary>
+    /// <param name="options">The cluster and the client's identity.</param>
+    /// <param name="notify">Receives warnings and progress messages for the user, such as that the monitors have no quorum.</param>
+    public CairnAdmin(CairnClientOptions options, Action<string>? notify = null) => _connection = new(options, notify);
+
+    /// <summary>Status, health, usage, the cluster log and crash reports.</summary>
+    public ClusterAdmin Cluster => new(_connection);
+
+    /// <summary>The monitor quorum.</summary>
+    public MonitorAdmin Monitors => new(_connection);
+
+    /// <summary>OSDs, cluster flags and the blocklist.</summary>
+    public OsdManager Osds => new(_connection);
+
+    /// <summary>Hosts, their disks and maintenance mode.</summary>
+    public HostAdmin Hosts => new(_connection);
+
+    /// <summary>Long operations, which the monitors run: draining, replacing and removing OSDs and hosts.</summary>
+    public OperationAdmin Operations => new(_connection);
+
+    /// <summary>Pools.</summary>
+    public PoolAdmin Pools => new(_connection);
+
+    /// <summary>Placement groups and scrubs.</summary>
+    public PgAdmin Pgs => new(_connection);
+
+    /// <summary>The CRUSH map.</summary>
+    public CrushAdmin Crush => new(_connection);
+
+    /// <summary>The balancer.</summary>
+    public BalancerAdmin Balancer => new(_connection);
+
+    /// <summary>The central configuration.</summary>
+    public ConfigAdmin Config => new(_connection);
+
+    /// <summary>Capabilities, certificates, join tokens and the CA.</summary>
+    public AuthAdmin Auth => new(_connection);
+
+    /// <summary>Volumes across pools.</summary>
+    public VolumeAdmin Volumes => new(_connection);
+
+    /// <summary>Benchmarks.</summary>
+    public BenchAdmin Bench => new(_connection);
+
+    /// <summary>Opens a pool for transferring files.</summary>
+    /// <param name="nspace">The namespace within the pool.</param>
+    public async Task<FileTransfer> OpenFilesAsync(string pool, string nspace = "", CancellationToken cancellationToken = default)
+    {
+        PoolContext context = await (await _connection.GetClientAsync(cancellationToken)).OpenPoolAsync(pool, cancellationToken);
+        return new FileTransfer(nspace.Length == 0 ? context : context.WithNamespace(nspace));
+    }
+
+    /// <summary>
+    /// Writes an archive for troubleshooting, with the daemons' state and this host's configuration and logs. It never reads a key, a store
+    /// or an object, and it redacts anything that looks like a secret. Whatever cannot be collected is listed instead of failing the call.
+    /// </summary>
+    /// <param name="path">The .tar.gz file to create. It must not exist.</param>
+    /// <param name="reports">Further files by name, such as printed results. They are produced concurrently.</param>
+    public Task<SupportBundle> WriteSupportBundleAsync(
+        string path, IReadOnlyDictionary<string, Func<Task<string>>> reports, CancellationToken cancellationToken = default) =>
+        SupportBundleCollector.WriteAsync(_connection, path, reports, cancellationToken);
+
+    /// <summary>Closes all connections.</summary>
+    public ValueTask DisposeAsync() => _connection.DisposeAsync();
+}

@@ -1,0 +1,29 @@
+using Cairn.Admin.Dev;
+using Cairn.Client;
+
+namespace Cairn.Admin;
+
+/// <summary>Finds the cluster's configuration file and Cairn's executables on this host.</summary>
+public static class ClusterDiscovery
+{
+    /// <summary>The configuration file of the cluster that this host belongs to.</summary>
+    public const string SystemConfigFile = ConfigFileLocator.SystemPath;
+
+    /// <summary>The file that $CAIRN_CONF names, or null.</summary>
+    public static string? EnvironmentConfigFile => ConfigFileLocator.EnvironmentPath;
+
+    /// <summary>Tries $CAIRN_CONF, the running dev cluster and this host's configuration file, in that order.</summary>
+    /// <exception cref="AdminException">There is none.</exception>
+    public static string FindConfigFile() => EnvironmentConfigFile ?? DevClusterPointerFile.FindRunning()?.ConfPath
+        ?? (File.Exists(SystemConfigFile) ? SystemConfigFile : throw new AdminException(
+            ErrorCode.ConfigUnreadable,
+            $"no cluster configuration found: {SystemConfigFile} does not exist; "
+            + "specify a file with --conf or $CAIRN_CONF, or start a dev cluster with 'cairn dev up'"));
+
+    /// <summary>Finds a Cairn executable, such as cairn-nbd, next to this one or in the PATH.</summary>
+    /// <exception cref="AdminException">It is not installed.</exception>
+    public static string FindExecutable(string name) =>
+        (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':').Prepend(AppContext.BaseDirectory)
+            .Select(directory => Path.Combine(directory, name)).FirstOrDefault(File.Exists)
+        ?? throw new AdminException(ErrorCode.ProgramFailed, $"cannot find {name} in {AppContext.BaseDirectory} or in the PATH");
+}

@@ -1,0 +1,15 @@
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+
+namespace Cairn.Admin;
+
+/// <summary>The result of a change.</summary>
+/// <param name="Message">A sentence that describes the change. May be empty.</param>
+/// <param name="Epoch">The map epoch that contains the change.</param>
+/// <param name="Osd">The ID of the OSD that was created, if any.</param>
+/// <param name="Pool">The ID of the pool that was created, if any.</param>
+public sealed record CommandOutcome(string Message, uint Epoch, int? Osd, long? Pool)
+{
+    internal static CommandOutcome From(CommandResult result) =>
+        new(result.Message, result.Epoch, result.Osd < 0 ? null : result.Osd, result.Pool < 0 ? null : result.Pool);
+}

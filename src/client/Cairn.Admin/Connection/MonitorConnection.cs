@@ -1,0 +1,231 @@
+using Cairn.Client;
+using Cairn.Configuration;
+using Cairn.Hosting.Options;
+using Cairn.Hosting.Wire;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
+using Cairn.Messaging;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
+using Cairn.Security;
+using Grpc.Core;
+
+namespace Cairn.Admin.Connection;
+
+/// <summary>
+/// The library's connection to the cluster. Each part is set up on first use, because some workflows run without a certificate. All errors
+/// from the monitors are converted to <see cref="AdminException"/>.
+/// </summary>
+/// <param name="identity">The identity, which this object disposes. If null, it is loaded as the options specify.</param>
+internal sealed class MonitorConnection(CairnClientOptions options, Action<string>? notify = null, EntityIdentity? identity = null)
+    : IAsyncDisposable
+{
+    private static readonly TimeSpan ConfirmTimeout = TimeSpan.FromSeconds(3);
+
+    private readonly Lock _lock = new();
+    private readonly SemaphoreSlim _clientGate = new(1, 1);
+    private CairnConfig? _config;
+    private EntityIdentity? _identity = identity;
+    private MonitorSession? _session;
+    private QuorumWaitReporter? _waitReporter;
+    private CairnClient? _client;
+
+    public CairnConfig Config => GetOrCreate(
+        ref _config, () => options.Config ?? KnownOptions.LoadConfig(options.ConfigFile, options.Entity, options.GetOverrides()));
+
+    public EntityIdentity Identity => GetOrCreate(ref _identity, () => options.LoadIdentity(Config));
+
+    public TimeProvider Time => options.Time;
+
+    /// <inheritdoc cref="MonitorSession.Clients"/>
+    public IEnumerable<MonitorService.MonitorServiceClient> Clients => Session.Clients;
+
+    public QuorumWaitReporter Quorum => GetOrCreate(ref _waitReporter, () => new QuorumWaitReporter(this));
+
+    private MonitorSession Session =>
+        GetOrCreate(ref _session, () => new MonitorSession(Config, Identity, options.LoggerFactory.CreateLogger("Cairn.Admin")));
+
+    /// <summary>Passes a warning or a progress message to the user.</summary>
+    public void Notify(string message) => notify?.Invoke(message);
+
+    /// <summary>Creates a connection to the same cluster with another identity, which it disposes.</summary>
+    public MonitorConnection WithIdentity(EntityIdentity other) => new(options with { Config = Config }, notify, other);
+
+    /// <summary>Connects a new client for the data path, which the caller disposes.</summary>
+    public Task<CairnClient> ConnectClientAsync(CancellationToken cancellationToken) =>
+        AwaitAsync(CairnClient.ConnectAsync(options with { Config = Config }, cancellationToken));
+
+    /// <summary>Returns the shared client for the data path.</summary>
+    public async Task<CairnClient> GetClientAsync(CancellationToken cancellationToken)
+    {
+        await _clientGate.WaitAsync(cancellationToken);
+        try
+        {
+            return _client ??= await ConnectClientAsync(cancellationToken);
+        }
+        finally
+        {
+            _clientGate.Release();
+        }
+    }
+
+    /// <inheritdoc cref="MonitorSession.RenewCertificateAsync"/>
+    public async Task RenewCertificateAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            await Session.RenewCertificateAsync(cancellationToken);
+        }
+        catch (MonitorException e)
+        {
+            throw AdminException.From(e);
+        }
+    }
+
+    /// <summary>Submits a command. The caller must check the result for a rejection.</summary>
+    public Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken) =>
+        AwaitAsync(Session.SubmitCommandAsync(command, cancellationToken));
+
+    /// <summary>Applies a change.</summary>
+    /// <exception cref="AdminException">The cluster rejected the command. The message gives the reason.</exception>
+    public async Task<CommandResult> ExecuteCommandAsync(Command command, CancellationToken cancellationToken)
+    {
+        CommandResult result = await SubmitAsync(command, cancellationToken);
+        return result.Status == CommandStatus.Ok ? result : throw new AdminException(result.Code, result.Message);
+    }
+
+    /// <inheritdoc cref="ExecuteCommandAsync"/>
+    public async Task<CommandOutcome> ApplyAsync(Command command, CancellationToken cancellationToken) =>
+        CommandOutcome.From(await ExecuteCommandAsync(command, cancellationToken));
+
+    /// <summary>Fetches the cluster's latest map. Without a quorum, returns the map of any monitor, with a warning.</summary>
+    public async Task<OsdMap> GetMapAsync(CancellationToken cancellationToken)
+    {
+        using TimeoutSource limit = new(ConfirmTimeout, Time, cancellationToken);
+        MapUpdate update;
+        try
+        {
+            update = await CallAsync(static (m, call) => m.GetMapsAsync(new GetMapsRequest { Confirm = true }, call), limit.Token);
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            update = await CallAsync(static (m, call) => m.GetMapsAsync(new GetMapsRequest(), call), cancellationToken);
+            Notify($"the monitors have no quorum; using map e{update.LastEpoch}, which may be out of date");
+        }
+
+        OsdMap map = OsdMap.Decode(update.Full.Span);
+        Identity.ApplyMap(map);
+        return map;
+    }
+
+    /// <summary>Computes a result from the latest map.</summary>
+    public async Task<T> ReadMapAsync<T>(Func<OsdMap, T> read, CancellationToken cancellationToken) =>
+        read(await GetMapAsync(cancellationToken));
+
+    public Task<StatusReply> GetStatusAsync(CancellationToken cancellationToken) => CallAsync(
+        (m, call) => m.StatusAsync(new StatusRequest { CertificateExpiryUnixMs = Identity.ExpiresUnixMs }, call), cancellationToken);
+
+    public Task<DfReply> GetDfAsync(CancellationToken cancellationToken) =>
+        CallAsync(static (m, call) => m.DfAsync(new DfRequest(), call), cancellationToken);
+
+    public Task<List<PgStat>> GetPgStatsAsync(PgDumpRequest request, CancellationToken cancellationToken) =>
+        ReadStreamAsync((m, call) => m.PgDump(request, call), cancellationToken);
+
+    /// <param name="entity">The daemon whose options are returned, least specific first, or empty for all options.</param>
+    public Task<GetConfigReply> GetConfigAsync(string entity, CancellationToken cancellationToken) =>
+        CallAsync((m, call) => m.GetConfigAsync(new GetConfigRequest { Entity = entity }, call), cancellationToken);
+
+    /// <summary>
+    /// Gets the monitor status, preferably from a monitor that knows the leader. A monitor that is partitioned from the others would report
+    /// that there is none.
+    /// </summary>
+    public async Task<MonStatReply> GetMonStatAsync(CancellationToken cancellationToken)
+    {
+        MonStatReply first = await CallAsync(static (m, call) => m.MonStatAsync(new MonStatRequest(), call), cancellationToken);
+        foreach (MonitorService.MonitorServiceClient monitor in first.Leader.Length > 0 ? [] : Clients)
+        {
+            try
+            {
+                MonStatReply other = await monitor.MonStatAsync(
+                    new MonStatRequest(), deadline: Time.GetDeadline(TimeSpan.FromSeconds(1)), cancellationToken: cancellationToken);
+                if (other.Leader.Length > 0)
+                {
+                    return other;
+                }
+            }
+            catch (RpcException)
+            {
+                cancellationToken.ThrowIfCancellationRequested(); // This monitor is down.
+            }
+        }
+
+        return first;
+    }
+
+    /// <inheritdoc cref="MonitorSession.CallAsync"/>
+    public Task<T> CallAsync<T>(
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken) =>
+        AwaitAsync(Session.CallAsync(call, cancellationToken));
+
+    /// <inheritdoc cref="MonitorSession.ReadStreamAsync"/>
+    public Task<List<T>> ReadStreamAsync<T>(
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken) =>
+        AwaitAsync(Session.ReadStreamAsync(call, cancellationToken));
+
+    /// <inheritdoc cref="MonitorSession.OpenServerStreamAsync"/>
+    public Task<(HostPort Monitor, AsyncServerStreamingCall<T> Stream)> OpenStreamAsync<T>(
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken) =>
+        AwaitAsync(Session.OpenServerStreamAsync(call, cancellationToken));
+
+    /// <summary>Makes one call to an OSD.</summary>
+    /// <exception cref="AdminException">The OSD does not exist, is down, or failed the call.</exception>
+    public async Task<T> CallOsdAsync<T>(
+        OsdMap map, OsdId osd, Func<OsdAdmin.OsdAdminClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken)
+    {
+        using OsdAdminClients osds = new(this);
+        try
+        {
+            return await call(osds.GetClient(map, osd), new CallOptions(deadline: osds.Deadline, cancellationToken: cancellationToken));
+        }
+        catch (RpcException e)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            throw AdminException.From(e);
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await (_client?.DisposeAsync() ?? ValueTask.CompletedTask);
+        await (_session?.DisposeAsync() ?? ValueTask.CompletedTask);
+        _identity?.Dispose();
+    }
+
+    private T GetOrCreate<T>(ref T? value, Func<T> create)
+    {
+        lock (_lock)
+        {
+            try
+            {
+                return value ??= create();
+            }
+            catch (Exception e) when (e is IHasErrorCode)
+            {
+                throw AdminException.From(e);
+            }
+        }
+    }
+
+    private async Task<T> AwaitAsync<T>(Task<T> response)
+    {
+        try
+        {
+            return await (notify is null ? response : Quorum.AwaitWithQuorumWarningAsync(response));
+        }
+        catch (MonitorException e)
+        {
+            throw AdminException.From(e);
+        }
+    }
+}

@@ -1,0 +1,49 @@
+using Cairn.Messaging;
+
+namespace Cairn.Admin.Dev;
+
+/// <summary>Stops daemons: first with SIGTERM, then with SIGKILL.</summary>
+internal static class DevDaemonStopper
+{
+    // Daemons are expected to exit within 10 s of SIGTERM.
+    private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(12);
+    private static readonly TimeSpan KillTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
+
+    /// <summary>Stops the daemons, and returns those that had to be killed.</summary>
+    public static async Task<IReadOnlyList<DevDaemon>> StopAsync(
+        IReadOnlyList<DevDaemon> daemons, TimeProvider time, CancellationToken cancellationToken)
+    {
+        foreach (DevDaemon daemon in daemons)
+        {
+            Signal.Send(daemon, Signal.Terminate);
+            // A frozen daemon does not receive SIGTERM until it is resumed.
+            Signal.Send(daemon, Signal.Continue);
+        }
+
+        await WaitForExitAsync(daemons, StopTimeout, time, cancellationToken);
+        DevDaemon[] survivors = [.. daemons.Where(d => d.IsAlive)];
+        await KillAsync(survivors, time, cancellationToken);
+        return survivors;
+    }
+
+    public static async Task KillAsync(IReadOnlyList<DevDaemon> daemons, TimeProvider time, CancellationToken cancellationToken)
+    {
+        foreach (DevDaemon daemon in daemons)
+        {
+            Signal.Send(daemon, Signal.Kill);
+        }
+
+        await WaitForExitAsync(daemons, KillTimeout, time, cancellationToken);
+    }
+
+    private static async Task WaitForExitAsync(
+        IReadOnlyList<DevDaemon> daemons, TimeSpan max, TimeProvider time, CancellationToken cancellationToken)
+    {
+        DateTime end = time.GetDeadline(max);
+        while (daemons.Any(d => d.IsAlive) && time.GetUtcNow().UtcDateTime < end)
+        {
+            await Task.Delay(PollInterval, time, cancellationToken);
+        }
+    }
+}

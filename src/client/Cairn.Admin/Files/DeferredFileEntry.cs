@@ -1,0 +1,19 @@
+namespace Cairn.Admin.Files;
+
+/// <summary>A downloaded symbolic link or directory that has not been created yet.</summary>
+/// <param name="Target">The target, if it is a link.</param>
+internal sealed record DeferredFileEntry(string Path, FileModeInfo Kind, string Target)
+{
+    public void Create()
+    {
+        if (Kind.IsLink)
+        {
+            File.Delete(Path);
+            File.CreateSymbolicLink(Path, Target);
+        }
+        else if (Directory.CreateDirectory(Path).LinkTarget is null)
+        {
+            File.SetUnixFileMode(Path, Kind.Permissions | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+        }
+    }
+}

@@ -1,0 +1,80 @@
+using Cairn.Client;
+
+namespace Cairn.Admin.Files;
+
+/// <summary>
+/// Downloads an object to a temporary file next to its destination and renames it when complete, so that a partial file is never visible.
+/// </summary>
+internal static class FileDownload
+{
+    private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+
+    /// <summary>
+    /// Downloads to a path specified by the user. An existing pipe or device, such as /dev/null, is written to instead of replaced.
+    /// </summary>
+    public static async Task DownloadToPathAsync(
+        StripedObject source, string path, IProgress<long> progress, CancellationToken cancellationToken)
+    {
+        if (FileModeInfo.FromPath(path) is { IsRegularFile: false } && (new FileInfo(path).LinkTarget is null || IsDevOrProcPath(path)))
+        {
+            await using FileStream existing = new(
+                path,
+                new FileStreamOptions { Mode = FileMode.Open, Access = FileAccess.Write, Share = FileShare.ReadWrite, BufferSize = 0 });
+            await source.DownloadToAsync(existing, progress, cancellationToken);
+        }
+        else if (await DownloadAtomicallyAsync(source, path, progress, cancellationToken) is { } special)
+        {
+            special.Create();
+        }
+    }
+
+    /// <summary>
+    /// Whether a path is in /dev or /proc, where the links that a shell passes for pipes are. Only those links are followed: others may
+    /// have come from an object and could point to any device.
+    /// </summary>
+    private static bool IsDevOrProcPath(string path) =>
+        Path.GetFullPath(path) is var full && (
+            full.StartsWith("/dev/", StringComparison.Ordinal) || full.StartsWith("/proc/", StringComparison.Ordinal));
+
+    /// <returns>The link or directory that the caller still has to create, or null if the object was a regular file.</returns>
+    public static async Task<DeferredFileEntry?> DownloadAtomicallyAsync(
+        StripedObject source, string path, IProgress<long> progress, CancellationToken cancellationToken)
+    {
+        // The temporary name is not derived from the file's name, which may already have the maximum length.
+        string part = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
+        try
+        {
+            FileModeInfo? kind = await DownloadToTempFileAsync(source, part, progress, cancellationToken);
+            if (kind is { IsLink: true } or { IsDirectory: true })
+            {
+                string target = kind.Value.IsLink ? await File.ReadAllTextAsync(part, cancellationToken) : "";
+                File.Delete(part);
+                return new DeferredFileEntry(path, kind.Value, target);
+            }
+
+            // If the object has no mode, keep the mode of the replaced file, so that no user gains read access.
+            File.SetUnixFileMode(part, kind?.Permissions ?? FileModeInfo.FromPath(path)?.Permissions ?? FileModeInfo.DefaultPermissions);
+            File.Move(part, path, overwrite: true);
+            return null;
+        }
+        catch
+        {
+            File.Delete(part);
+            throw;
+        }
+    }
+
+    private static async Task<FileModeInfo?> DownloadToTempFileAsync(
+        StripedObject source, string part, IProgress<long> progress, CancellationToken cancellationToken)
+    {
+        await using FileStream file = new(part, new FileStreamOptions
+        {
+            Mode = FileMode.CreateNew,
+            Access = FileAccess.Write,
+            BufferSize = 0,
+            UnixCreateMode = OwnerOnly, // The partial file must not be more readable than the final one.
+        });
+        StripedInfo info = await source.DownloadToAsync(file, progress, cancellationToken);
+        return FileModeInfo.FromXattrs(info.Xattrs);
+    }
+}

@@ -1,0 +1,26 @@
+namespace Cairn.Admin.Files;
+
+/// <summary>Runs many requests concurrently and yields the results in request order.</summary>
+internal static class PipelineExtensions
+{
+    /// <param name="maxInFlight">The maximum number of concurrent requests, which also bounds memory use.</param>
+    public static async IAsyncEnumerable<TResult> SelectPipelinedAsync<TItem, TResult>(
+        this IAsyncEnumerable<TItem> items, int maxInFlight, Func<TItem, Task<TResult>> selector)
+    {
+        Queue<Task<TResult>> inFlight = new();
+        await foreach (TItem item in items)
+        {
+            if (inFlight.Count == maxInFlight)
+            {
+                yield return await inFlight.Dequeue();
+            }
+
+            inFlight.Enqueue(selector(item));
+        }
+
+        while (inFlight.TryDequeue(out Task<TResult>? next))
+        {
+            yield return await next;
+        }
+    }
+}

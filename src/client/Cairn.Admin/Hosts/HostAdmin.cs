@@ -1,0 +1,119 @@
+using Cairn.Admin.Connection;
+using Cairn.Hosting.Wire;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Messaging.Wire;
+
+namespace Cairn.Admin.Hosts;
+
+/// <summary>Manages hosts. A host is a CRUSH bucket that contains OSDs.</summary>
+public sealed class HostAdmin
+{
+    private const int MaxConcurrentHosts = 32;
+
+    private readonly MonitorConnection _monitors;
+
+    internal HostAdmin(MonitorConnection monitors) => _monitors = monitors;
+
+    /// <summary>Lists the hosts by name.</summary>
+    public async Task<IReadOnlyList<HostInfo>> ListAsync(CancellationToken cancellationToken = default)
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        return
+        [
+            .. (await _monitors.GetDfAsync(cancellationToken)).Osds.GroupBy(osd => map.GetHostName(osd.Osd_))
+                .Where(static host => host.Key is not null).OrderBy(static host => host.Key, StringComparer.Ordinal)
+                .Select(static host => new HostInfo(
+                    host.Key!, [.. host.Select(static o => o.Osd_)], host.Count(static o => o.Up), host.Count(static o => o.In),
+                    (ulong)host.Sum(static o => (long)(o.Stat?.CapacityBytes ?? 0)),
+                    (ulong)host.Sum(static o => (long)(o.Stat?.UsedBytes ?? 0)),
+                    host.Any(static o => o.InMaintenance), [.. host.Where(static o => o.NoOut).Select(static o => o.Osd_)])),
+        ];
+    }
+
+    /// <summary>Lists the disks of hosts, by querying one OSD on each. The last known disk of each OSD that is down is included.</summary>
+    /// <param name="hosts">The hosts, or none for all of them.</param>
+    public async Task<DiskListing> ListDisksAsync(IReadOnlyCollection<string> hosts, CancellationToken cancellationToken = default)
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        ILookup<string, DfReply.Types.Osd> all = (await _monitors.GetDfAsync(cancellationToken)).Osds
+            .Where(o => map.GetHostName(o.Osd_) is not null).ToLookup(o => map.GetHostName(o.Osd_)!);
+        if (hosts.FirstOrDefault(name => !all.Contains(name)) is { } unknown)
+        {
+            throw new AdminException(
+                ErrorCode.HostNotFound, $"no OSD found on host '{unknown}'; to list its disks, run 'cairn-osd disks' on that host");
+        }
+
+        List<(DiskInfo[] Disks, string? Problem)> found = [];
+        foreach (IGrouping<string, DfReply.Types.Osd>[] batch in all.Where(host => hosts.Count == 0 || hosts.Contains(host.Key))
+            .OrderBy(static host => host.Key, StringComparer.Ordinal).Chunk(MaxConcurrentHosts))
+        {
+            found.AddRange(await Task.WhenAll(batch.Select(host => QueryHostAsync(map, host, cancellationToken))));
+        }
+
+        return new DiskListing([.. found.SelectMany(static f => f.Disks)], [.. found.Select(static f => f.Problem).OfType<string>()]);
+    }
+
+    /// <summary>Checks that a host can be shut down safely, and keeps its OSDs from being marked out.</summary>
+    /// <param name="force">Whether to proceed even if PGs would become inactive or the monitors would lose quorum.</param>
+    public Task<CommandOutcome> EnterMaintenanceAsync(string host, bool force = false, CancellationToken cancellationToken = default) =>
+        SetMaintenanceAsync(host, release: false, force, cancellationToken);
+
+    /// <summary>Takes a host out of maintenance mode.</summary>
+    /// <param name="force">Whether to proceed even if some of its OSDs are down, and will therefore be marked out.</param>
+    public Task<CommandOutcome> ExitMaintenanceAsync(string host, bool force = false, CancellationToken cancellationToken = default) =>
+        SetMaintenanceAsync(host, release: true, force, cancellationToken);
+
+    private async Task<CommandOutcome> SetMaintenanceAsync(string host, bool release, bool force, CancellationToken cancellationToken)
+    {
+        int[] osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
+        OsdMaintenance maintenance = new() { Osds = { osds }, Maintenance = true, Release = release, Force = force, DisplayName = host };
+        return await _monitors.ApplyAsync(new() { OsdMaintenance = maintenance }, cancellationToken);
+    }
+
+    private async Task<(DiskInfo[] Disks, string? Problem)> QueryHostAsync(
+        OsdMap map, IGrouping<string, DfReply.Types.Osd> host, CancellationToken cancellationToken)
+    {
+        (DiskInfo[] present, string? problem) = ([], $"cannot list the current disks of {host.Key}: none of its OSDs is up");
+        if (host.FirstOrDefault(static o => o.Up) is { } osd)
+        {
+            try
+            {
+                ListDisksReply reply = await _monitors.CallOsdAsync(
+                    map, new OsdId(osd.Osd_), static (o, call) => o.ListDisksAsync(new(), call), cancellationToken);
+                present = [.. reply.Disks.Select(
+                    d => new DiskInfo(host.Key, d.Path, d.Bytes, d.DeviceClass, d.Model, d.Serial, d.UnavailableReason))];
+                problem = null;
+            }
+            catch (AdminException e)
+            {
+                problem = $"cannot list the disks of {host.Key} through osd.{osd.Osd_}: {e.Message}";
+            }
+        }
+
+        // A dead disk may have disappeared from its host, and is the one whose serial number is needed.
+        IEnumerable<DiskInfo> missing =
+            from o in host
+            where !o.Up && o.Disk is { } disk && !present.Any(p => disk.Serial.Length > 0 ? p.Serial == disk.Serial : p.Path == disk.Path)
+            select new DiskInfo(host.Key, o.Disk.Path, o.Disk.Bytes, o.DeviceClass, o.Disk.Model, o.Disk.Serial,
+                $"osd.{o.Osd_} (down; last known disk)");
+        return ([.. present, .. missing], problem);
+    }
+}
+
+/// <summary>A host and the totals of its OSDs.</summary>
+/// <param name="NoOut">The host's OSDs that have the per-OSD noout flag.</param>
+public sealed record HostInfo(
+    string Host, IReadOnlyList<int> Osds, int Up, int In, ulong CapacityBytes, ulong UsedBytes, bool Maintenance, IReadOnlyList<int> NoOut);
+
+/// <summary>The disks of several hosts.</summary>
+/// <param name="Problems">One sentence for each host that could not be queried.</param>
+public sealed record DiskListing(IReadOnlyList<DiskInfo> Disks, IReadOnlyList<string> Problems);
+
+/// <summary>A disk of a host.</summary>
+/// <param name="Use">A description of what the disk is used for, or empty if it is free.</param>
+public sealed record DiskInfo(string Host, string Path, ulong Bytes, string DeviceClass, string Model, string Serial, string Use)
+{
+    /// <summary>Whether the disk is available for a new OSD.</summary>
+    public bool Free => Use.Length == 0;
+}

@@ -1,0 +1,53 @@
+using Cairn.Messaging.Wire;
+
+namespace Cairn.Admin.Monitors;
+
+/// <summary>Writes a backup of the monitors to a file.</summary>
+internal static class MonitorBackupFile
+{
+    private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+
+    public static void ValidateDestination(string path)
+    {
+        if (path.Length == 0 || Path.EndsInDirectorySeparator(path) || Directory.Exists(path))
+        {
+            throw new AdminException(
+                ErrorCode.Usage, $"'{path}' is not a file name; specify a file, such as {Path.Join(path, "monitors.backup")}");
+        }
+
+        if (Path.GetDirectoryName(Path.GetFullPath(path)) is var directory && !Directory.Exists(directory))
+        {
+            throw new AdminException(ErrorCode.FileNotFound, $"cannot write {path}: directory {directory} does not exist");
+        }
+    }
+
+    /// <summary>Writes the file atomically, so that an incomplete backup never replaces the previous one.</summary>
+    public static async Task WriteAsync(string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
+    {
+        string part = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
+        try
+        {
+            FileStreamOptions options = new() { Mode = FileMode.CreateNew, Access = FileAccess.Write, UnixCreateMode = OwnerOnly };
+            await using (FileStream output = new(part, options))
+            {
+                await output.WriteAsync(bytes, cancellationToken);
+                output.Flush(flushToDisk: true);
+            }
+
+            File.Move(part, path, overwrite: true);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The exception message names the temporary file, which means nothing to the user.
+            throw new AdminException(
+                ErrorCode.IoError, $"cannot write the backup: {e.Message.Replace(part, path, StringComparison.Ordinal)}");
+        }
+        finally
+        {
+            if (File.Exists(part))
+            {
+                File.Delete(part);
+            }
+        }
+    }
+}

@@ -1,0 +1,131 @@
+using System.Text.Json;
+using Cairn.Admin.Connection;
+using Cairn.Admin.Osds;
+using Cairn.Hosting.Wire;
+using Cairn.Maps;
+using Cairn.Messaging.Wire;
+using Grpc.Core;
+
+namespace Cairn.Admin.Pgs;
+
+/// <summary>Inspects and scrubs placement groups. A PG is named POOL-ID.PG-NUMBER, such as "1.2f".</summary>
+public sealed class PgAdmin
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(300);
+    private static readonly TimeSpan RecheckInterval = TimeSpan.FromSeconds(15);
+
+    private readonly MonitorConnection _monitors;
+
+    internal PgAdmin(MonitorConnection monitors) => _monitors = monitors;
+
+    /// <summary>Lists the PGs that match all given conditions, in order.</summary>
+    /// <param name="states">The names of states that a PG must all be in, such as "degraded".</param>
+    /// <param name="osd">An OSD that must be in the PG's up or acting set.</param>
+    public async Task<IReadOnlyList<PgInfo>> ListAsync(
+        IEnumerable<string>? pgs = null, string? pool = null, IEnumerable<string>? states = null, string? osd = null,
+        CancellationToken cancellationToken = default)
+    {
+        PgDumpRequest request = new() { States = { states ?? [] }, Pgs = { pgs ?? [] } };
+        if (osd is not null)
+        {
+            request.Osd = (await _monitors.GetMapAsync(cancellationToken)).RequireOsd(osd).Value;
+        }
+
+        if (pool is not null)
+        {
+            request.Pool = (await _monitors.GetMapAsync(cancellationToken)).RequirePool(pool).Id;
+        }
+
+        return [.. (await _monitors.GetPgStatsAsync(request, cancellationToken)).OrderBy(static s => (s.Pool, s.Seed)).Select(PgInfo.From)];
+    }
+
+    /// <summary>Computes the OSDs that a PG maps to.</summary>
+    public Task<PgPlacement> MapAsync(string pg, CancellationToken cancellationToken = default) =>
+        _monitors.ReadMapAsync(map => PgPlacement.From(map, map.RequirePg(pg)), cancellationToken);
+
+    /// <summary>Computes an object's placement the way clients do. The object does not have to exist.</summary>
+    public async Task<ObjectPlacement> MapObjectAsync(string pool, string name, string nspace = "", CancellationToken cancellationToken =
+        default)
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        long id = map.RequirePool(pool).Id;
+        PgPlacement p = PgPlacement.From(map, map.ObjectToPg(id, nspace, name));
+        return new ObjectPlacement(p.Epoch, pool, id, name, p.Pgid, p.Up, p.UpPrimary, p.Acting, p.ActingPrimary);
+    }
+
+    /// <summary>Gets the detailed state of a PG from its primary. It is meant for diagnosis, and may change between releases.</summary>
+    public async Task<JsonElement> QueryAsync(string pg, CancellationToken cancellationToken = default) => JsonElement.Parse(
+        (await CallPrimaryAsync(pg, static (o, id, call) => o.QueryPgAsync(new() { Pool = id.Pool, Seed = id.Seed }, call),
+            cancellationToken))
+            .Json);
+
+    /// <summary>Lists the objects that scrubs found to be inconsistent.</summary>
+    public async Task<InconsistentPg> ListInconsistentAsync(string pg, CancellationToken cancellationToken = default)
+    {
+        ListInconsistentReply reply = await CallPrimaryAsync(
+            pg, static (o, id, call) => o.ListInconsistentAsync(new() { Pool = id.Pool, Seed = id.Seed }, call), cancellationToken);
+        IEnumerable<InconsistentObjectInfo> objects = reply.Objects.Select(static o => new InconsistentObjectInfo(
+            o.Namespace, o.Name, o.Version, o.HasAuthoritativeOsd ? o.AuthoritativeOsd : null,
+            [.. o.Copies.Select(static c => new BadReplica(c.Osd, [.. c.Errors]))]));
+        return new InconsistentPg(pg, reply.Errors, [.. objects]);
+    }
+
+    /// <summary>Marks a PG's unfound objects as lost, so that blocked requests can proceed.</summary>
+    /// <param name="delete">Whether to remove the objects, instead of reverting each to its newest surviving version.</param>
+    /// <returns>The number of objects.</returns>
+    public async Task<uint> MarkUnfoundLostAsync(string pg, bool delete, CancellationToken cancellationToken = default) =>
+        (await CallPrimaryAsync(
+            pg, (o, id, call) => o.MarkUnfoundLostAsync(new() { Pool = id.Pool, Seed = id.Seed, Delete = delete }, call),
+            cancellationToken))
+        .Objects;
+
+    /// <summary>Scrubs PGs and waits for the result. A PG defers its scrub until it is clean.</summary>
+    /// <param name="targets">Pools, PGs or OSDs, or none for all PGs.</param>
+    /// <exception cref="AdminException">The wait timed out. The requested scrubs still take place.</exception>
+    public async Task<ScrubResult> ScrubAsync(
+        IReadOnlyCollection<string> targets, ScrubDepth depth, TimeSpan timeout, CancellationToken cancellationToken = default)
+    {
+        (TimeProvider time, long started) = (_monitors.Time, _monitors.Time.GetTimestamp());
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        ScrubTracker tracker = new(_monitors, depth >= ScrubDepth.Deep, depth == ScrubDepth.Repair, [.. SelectPgs(map, targets)]);
+        ScrubDelayReporter delayReporter = new(_monitors.Notify);
+        using OsdAdminClients admins = new(_monitors);
+        while (tracker.Waiting.Count > 0)
+        {
+            if (time.GetElapsedTime(started) > timeout)
+            {
+                throw new AdminException(
+                    ErrorCode.TimedOut,
+                    $"{tracker.Waiting.Count} PG(s) were not scrubbed within {UnitFormatter.FormatDuration(timeout)}: "
+                    + string.Join(", ", tracker.Waiting.Take(8)));
+            }
+
+            await tracker.RequestScrubAsync(admins, RecheckInterval, cancellationToken);
+            await Task.Delay(PollInterval, time, cancellationToken);
+            await tracker.CollectResultsAsync(cancellationToken);
+            await delayReporter.ReportAsync(tracker.WaitingStats, () => _monitors.GetMapAsync(cancellationToken));
+        }
+
+        return new ScrubResult(
+            depth >= ScrubDepth.Deep, tracker.CompletedCount, tracker.Inconsistent, tracker.Errors,
+            time.GetElapsedTime(started).TotalSeconds);
+    }
+
+    private static IEnumerable<PgId> SelectPgs(OsdMap map, IReadOnlyCollection<string> targets) => targets.Count == 0
+        ? map.EnumeratePgs()
+        : targets.SelectMany(t => (map.FindPool(t), OsdManager.ParseId(t)) switch
+        {
+            (null, not null) when map.RequireOsd(t) is var osd => map.EnumeratePgs().Where(pg => map.MapPg(pg).Acting.Contains(osd)),
+            (null, _) when PgId.TryParse(t, out _) => [map.RequirePg(t)],
+            _ when map.RequirePool(t).Id is var pool => map.EnumeratePgs().Where(pg => pg.Pool == pool),
+            _ => [],
+        }).Distinct();
+
+    private async Task<T> CallPrimaryAsync<T>(
+        string pg, Func<OsdAdmin.OsdAdminClient, PgId, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken)
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        PgId id = map.RequirePg(pg);
+        return await _monitors.CallOsdAsync(map, map.RequirePrimary(id), (osd, options) => call(osd, id, options), cancellationToken);
+    }
+}

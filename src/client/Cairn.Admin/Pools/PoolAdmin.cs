@@ -1,0 +1,119 @@
+using System.Text.Json.Serialization;
+using Cairn.Admin.Connection;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+
+namespace Cairn.Admin.Pools;
+
+/// <summary>Manages pools.</summary>
+public sealed class PoolAdmin
+{
+    private readonly MonitorConnection _monitors;
+
+    internal PoolAdmin(MonitorConnection monitors) => _monitors = monitors;
+
+    /// <summary>The names of the settings that <see cref="SetAsync"/> accepts.</summary>
+    public static IReadOnlyList<string> SettingNames { get; } = [.. PoolOptions.All.Select(static o => o.Name)];
+
+    /// <summary>Creates a pool.</summary>
+    /// <param name="force">Whether to proceed even if there are too few OSDs to place all replicas.</param>
+    public Task<CommandOutcome> CreateAsync(
+        string name, PoolLayout? layout = null, bool force = false, CancellationToken cancellationToken = default)
+    {
+        if (layout is { PgNum: 0 } or { Size: <= 0 } or { MinSize: <= 0 })
+        {
+            throw new AdminException(ErrorCode.InvalidArgument, "the size, the minimum size and the PG count of a pool must be at least 1");
+        }
+
+        PoolCreate create = new()
+        {
+            Name = name, PgNum = layout?.PgNum ?? 0, Size = layout?.Size ?? 0, MinSize = layout?.MinSize ?? 0,
+            CrushRule = layout?.CrushRule ?? "", Force = force,
+        };
+        return _monitors.ApplyAsync(new() { PoolCreate = create }, cancellationToken);
+    }
+
+    /// <summary>Lists the pools by ID.</summary>
+    public Task<IReadOnlyList<PoolInfo>> ListAsync(CancellationToken cancellationToken = default) =>
+        _monitors.ReadMapAsync<IReadOnlyList<PoolInfo>>(static map => [.. map.Pools.Values.Select(p => PoolInfo.From(p, map))],
+            cancellationToken);
+
+    /// <summary>Removes a pool and all its objects.</summary>
+    /// <param name="confirmName">The name again, as the user typed it.</param>
+    /// <param name="confirm">Whether to proceed even if the pool is not empty.</param>
+    /// <param name="force">Whether to proceed even if volumes are open.</param>
+    public Task<CommandOutcome> RemoveAsync(
+        string name, string confirmName, bool confirm = false, bool force = false, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(
+            new() { PoolRemove = new() { Name = name, ConfirmName = confirmName, Confirm = confirm, Force = force } }, cancellationToken);
+
+    /// <summary>Renames a pool.</summary>
+    public Task<CommandOutcome> RenameAsync(string name, string newName, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(new() { PoolRename = new() { Name = name, NewName = newName } }, cancellationToken);
+
+    /// <summary>Changes a pool setting.</summary>
+    /// <param name="value">The new value. Sizes and durations can have units, such as 10GiB or 12h.</param>
+    /// <param name="force">Whether to allow a size of 1, or a value that the OSDs cannot currently satisfy.</param>
+    public Task<CommandOutcome> SetAsync(
+        string pool, string setting, string value, bool force = false, CancellationToken cancellationToken = default)
+    {
+        long? number = PoolOptions.Find(setting)?.Unit switch
+        {
+            PoolOptionUnit.Bytes => QuantityParser.ParseBytes(value),
+            PoolOptionUnit.Seconds => (long?)QuantityParser.ParseDuration(value)?.TotalSeconds,
+            _ => null,
+        };
+        PoolSet set = new() { Pool = pool, Variable = setting, Value = number is null ? value : $"{number}", Force = force };
+        return _monitors.ApplyAsync(new() { PoolSet = set }, cancellationToken);
+    }
+
+    /// <summary>Gets a pool's settings by name.</summary>
+    /// <param name="setting">The only setting to get, or null for all.</param>
+    public async Task<IReadOnlyDictionary<string, string>> GetSettingsAsync(
+        string pool, string? setting = null, CancellationToken cancellationToken = default)
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        Dictionary<string, string> all = PoolOptions.GetAll(map.RequirePool(pool), map).ToDictionary();
+        return setting is null ? all
+            : all.TryGetValue(setting, out string? value) ? new() { [setting] = value }
+            : throw new AdminException(
+                ErrorCode.OptionUnknown, $"unknown pool setting '{setting}': expected one of {string.Join(", ", all.Keys)}");
+    }
+
+    /// <summary>Gets the PG autoscaler's plan for each pool.</summary>
+    public async Task<IReadOnlyList<AutoscalePlan>> GetAutoscalePlansAsync(CancellationToken cancellationToken = default) =>
+    [
+        .. (await _monitors.CallAsync(static (m, call) => m.AutoscaleStatusAsync(new(), call), cancellationToken)).Pools.Select(
+            static p => new AutoscalePlan(p.Name, p.Enabled, p.Bytes, p.PgNum, p.TargetPgNum, p.Reason, p.NextPgNum, p.WaitReason)),
+    ];
+}
+
+/// <summary>How a new pool stores its objects. A null value selects the cluster's default.</summary>
+/// <param name="PgNum">A fixed number of PGs. If null, the autoscaler adds PGs as the pool grows.</param>
+/// <param name="Size">The number of replicas.</param>
+/// <param name="MinSize">The number of replicas that a PG needs to serve I/O.</param>
+public sealed record PoolLayout(uint? PgNum = null, int? Size = null, int? MinSize = null, string? CrushRule = null);
+
+/// <summary>A pool. A quota of 0 means no limit.</summary>
+/// <param name="CreatedIn">The map epoch in which it was created.</param>
+public sealed record PoolInfo(
+    long Id, string Name, string Type, int Size, int MinSize, uint PgNum, uint PgpNum, string CrushRule, string Flags,
+    ulong QuotaMaxBytes, ulong QuotaMaxObjects, uint CreatedIn, IReadOnlyDictionary<string, string> Options)
+{
+    internal static PoolInfo From(Pool pool, OsdMap map) => new(
+        pool.Id, pool.Name, $"{pool.Type}".ToLowerInvariant(), pool.Size, pool.MinSize, pool.PgNum, pool.PgpNum,
+        map.Crush.Rules.GetValueOrDefault(pool.CrushRule)?.Name ?? $"{pool.CrushRule}",
+        string.Join(',', Enum.GetValues<PoolFlags>().Where(f => f != PoolFlags.None && pool.Flags.HasFlag(f))).ToLowerInvariant(),
+        pool.QuotaMaxBytes, pool.QuotaMaxObjects, pool.CreatedIn.Value, pool.Options);
+}
+
+/// <summary>What the PG autoscaler plans for a pool.</summary>
+/// <param name="Goal">The PG count that the pool should reach.</param>
+/// <param name="Next">The PG count after the next step.</param>
+/// <param name="BlockedBy">The reason why that step is deferred. Empty if it is not, or if no step is needed.</param>
+public sealed record AutoscalePlan(
+    string Pool, [property: JsonIgnore] bool IsEnabled, ulong Bytes, uint PgNum, uint Goal, string Reason, uint Next, string BlockedBy)
+{
+    /// <summary>The pool's pg_autoscale_mode setting.</summary>
+    public string Mode => IsEnabled ? "on" : "off";
+}

@@ -1,0 +1,225 @@
+using System.Runtime.CompilerServices;
+using Cairn.Admin.Connection;
+using Cairn.Admin.Pgs;
+using Cairn.Maps;
+using Cairn.Maps.Records;
+using Cairn.Maps.Stats;
+using Cairn.Messaging;
+using Cairn.Messaging.Wire;
+using Grpc.Core;
+
+namespace Cairn.Admin.Status;
+
+/// <summary>Reports the state and the history of the cluster as a whole.</summary>
+public sealed class ClusterAdmin
+{
+    private static readonly TimeSpan WaitInterval = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan LogPollInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan ReconnectDelay = TimeSpan.FromMilliseconds(500);
+
+    private readonly MonitorConnection _monitors;
+
+    internal ClusterAdmin(MonitorConnection monitors) => _monitors = monitors;
+
+    /// <summary>Gets an overview of the cluster.</summary>
+    public async Task<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default) =>
+        ClusterStatus.From(await _monitors.GetStatusAsync(cancellationToken));
+
+    /// <summary>Gets the failed health checks.</summary>
+    /// <param name="detail">Whether to include a line for every affected OSD and PG.</param>
+    public async Task<ClusterHealth> GetHealthAsync(bool detail = false, CancellationToken cancellationToken = default)
+    {
+        HealthRequest request = new() { Detail = detail, CertificateExpiryUnixMs = _monitors.Identity.ExpiresUnixMs };
+        return ClusterHealth.From(await _monitors.CallAsync((m, call) => m.HealthAsync(request, call), cancellationToken));
+    }
+
+    /// <summary>Mutes a health check, so that it does not affect the cluster's health status.</summary>
+    /// <param name="duration">Zero means no time limit.</param>
+    /// <param name="sticky">Whether the check stays muted even if it gets worse, or clears and recurs.</param>
+    public Task<CommandOutcome> MuteAsync(
+        string code, TimeSpan duration = default, bool sticky = false, CancellationToken cancellationToken = default) =>
+            _monitors.ApplyAsync(
+        new() { HealthMute = new() { Code = code, DurationMs = (ulong)duration.TotalMilliseconds, Sticky = sticky } }, cancellationToken);
+
+    /// <summary>Unmutes a health check.</summary>
+    public Task<CommandOutcome> UnmuteAsync(string code, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(new() { HealthUnmute = new() { Code = code } }, cancellationToken);
+
+    /// <summary>Gets the space usage of the cluster and its pools.</summary>
+    public async Task<SpaceUsage> GetSpaceUsageAsync(CancellationToken cancellationToken = default)
+    {
+        DfReply reply = await _monitors.GetDfAsync(cancellationToken);
+        IEnumerable<PoolUsage> pools = reply.Pools.Select(
+            static p => new PoolUsage(p.Id, p.Name, p.Pgs, p.Objects, p.Bytes, p.SnapshotBytes, p.UsedBytes, p.AvailableBytes));
+        return new SpaceUsage(reply.CapacityBytes, reply.UsedBytes, reply.AvailableBytes, [.. pools]);
+    }
+
+    /// <summary>Gets the busiest pools, clients and OSDs.</summary>
+    /// <param name="rows">The maximum number of clients and of OSDs, from 1 to 1000.</param>
+    public async Task<ClusterLoad> GetLoadAsync(int rows = 10, CancellationToken cancellationToken = default) =>
+        ClusterLoad.From(await _monitors.CallAsync((m, call) => m.LoadAsync(new() { Rows = (uint)rows }, call), cancellationToken));
+
+    /// <summary>Gets the release of each daemon.</summary>
+    public async Task<ClusterVersions> GetVersionsAsync(CancellationToken cancellationToken = default)
+    {
+        // The monitors are queried in turn. During an upgrade, some of them may not support the call.
+        RpcException? last = null;
+        foreach (MonitorService.MonitorServiceClient monitor in _monitors.Clients)
+        {
+            try
+            {
+                VersionsReply reply = await monitor.VersionsAsync(
+                    new(), deadline: _monitors.Time.GetDeadline(TimeSpan.FromSeconds(5)), cancellationToken: cancellationToken);
+                IEnumerable<DaemonVersion> daemons = reply.Daemons.Select(static d => new DaemonVersion(d.Name, d.Version, d.FeatureLevel));
+                return new ClusterVersions([.. daemons], reply.FeatureLevel, reply.OsdFeatureLevel, [.. reply.Waiting]);
+            }
+            catch (RpcException e)
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                last = e.StatusCode == StatusCode.Unimplemented ? e
+                    : e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded ? last ?? e
+                    : throw AdminException.From(e);
+            }
+        }
+
+        throw last?.StatusCode == StatusCode.Unimplemented
+            ? new AdminException(
+                ErrorCode.UpgradeRequired,
+                "the monitors are running an older release that does not report versions; upgrade at least one monitor first")
+            : new AdminException(ErrorCode.MonitorUnreachable, $"no monitor responded: {last?.Status.Detail}");
+    }
+
+    /// <summary>Reads the cluster log, oldest record first.</summary>
+    /// <param name="follow">Whether to return new records as they arrive, until canceled, even if the monitors restart.</param>
+    public async IAsyncEnumerable<LogRecord> ReadLogAsync(
+        LogFilter filter, bool follow = false, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+    {
+        RecordFilter request = new()
+        {
+            SinceUnixMs = filter.Since?.ToUnixTimeMilliseconds() ?? 0, UntilUnixMs = filter.Until?.ToUnixTimeMilliseconds() ?? 0,
+            Sender = filter.Entity, Kind = (RecordKind)filter.Type, Text = filter.Text, Last = filter.Last,
+        };
+        do
+        {
+            List<ClusterRecord> records = [];
+            try
+            {
+                records = await _monitors.ReadStreamAsync((m, call) => m.ReadLog(request, call), cancellationToken);
+            }
+            catch (AdminException e) when (follow && e.Reason == ErrorCode.MonitorUnreachable)
+            {
+                _monitors.Notify("lost the connection to the monitors; reconnecting");
+            }
+
+            foreach (ClusterRecord record in records)
+            {
+                (request.After, request.Last) = (record.Number, 0);
+                yield return LogRecord.From(record);
+            }
+
+            await Task.Delay(follow ? LogPollInterval : TimeSpan.Zero, _monitors.Time, cancellationToken);
+        }
+        while (follow);
+    }
+
+    /// <summary>Reports each cluster event once, until canceled. Fails over to another monitor if the connection is lost.</summary>
+    /// <param name="recent">The number of past events to report first.</param>
+    public async Task WatchAsync(Action<EventInfo> onEvent, uint recent = 10, CancellationToken cancellationToken = default)
+    {
+        // After a reconnect, any events missed in the meantime are among the last hundred.
+        for (EventDeduplicator shown = new(); ; recent = 100)
+        {
+            shown.StartNewStream();
+            try
+            {
+                (_, AsyncServerStreamingCall<ClusterEvent> opened) =
+                    await _monitors.OpenStreamAsync((m, call) => m.Watch(new() { ReplayCount = recent }, call), cancellationToken);
+                using AsyncServerStreamingCall<ClusterEvent> stream = opened;
+                await foreach (ClusterEvent e in stream.ResponseStream.ReadAllAsync(cancellationToken).Where(shown.TryAdd))
+                {
+                    onEvent(new(e.UnixMs, $"{e.Kind}", ClusterHealth.ToStatus(e.Severity), e.Message, e.Epoch, e.Osd < 0 ? null : e.Osd,
+                        e.Code));
+                }
+            }
+            catch (Exception e) when (e is AdminException { Reason: ErrorCode.MonitorUnreachable }
+                or RpcException { StatusCode: StatusCode.Unavailable or StatusCode.Internal or StatusCode.Cancelled })
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                _monitors.Notify("lost the connection to the monitor; trying another monitor");
+            }
+            catch (RpcException e)
+            {
+                throw AdminException.From(e);
+            }
+
+            await Task.Delay(ReconnectDelay, _monitors.Time, cancellationToken);
+        }
+    }
+
+    /// <summary>Lists the crash reports, oldest first.</summary>
+    public async Task<IReadOnlyList<CrashInfo>> ListCrashesAsync(CancellationToken cancellationToken = default) =>
+    [
+        .. (await _monitors.ReadStreamAsync(static (m, call) => m.ReadCrashes(new(), call), cancellationToken)).Select(
+            static r => new CrashInfo(r.Id, r.Daemon, r.UnixMs, r.Version, r.CrashCount, r.Archived, r.Reason, r.Stack, [.. r.Log])),
+    ];
+
+    /// <summary>Archives crash reports, so that they no longer raise a health warning.</summary>
+    /// <param name="ids">The reports, or none for all of them.</param>
+    public Task<CommandOutcome> ArchiveCrashesAsync(IEnumerable<string> ids, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(new() { CrashArchive = new() { Ids = { ids } } }, cancellationToken);
+
+    /// <summary>Waits until all PGs are active+clean, with no undersized or remapped PGs.</summary>
+    /// <returns>The time waited.</returns>
+    /// <exception cref="AdminException">The wait timed out. The message gives the reason.</exception>
+    public Task<TimeSpan> WaitUntilCleanAsync(TimeSpan timeout, CancellationToken cancellationToken = default) => WaitAsync(
+        async () => CleanStateChecker.GetUncleanReason(
+            await _monitors.GetMapAsync(cancellationToken), await _monitors.GetPgStatsAsync(new(), cancellationToken)),
+        timeout,
+        cancellationToken);
+
+    /// <summary>Waits until the cluster's health is <see cref="HealthStatus.Ok"/> and all PGs have reported their state.</summary>
+    /// <inheritdoc cref="WaitUntilCleanAsync"/>
+    public Task<TimeSpan> WaitUntilHealthyAsync(TimeSpan timeout, CancellationToken cancellationToken = default) => WaitAsync(
+        async () =>
+        {
+            StatusReply status = await _monitors.CallAsync(static (m, call) => m.StatusAsync(new(), call), cancellationToken);
+
+            // A newly elected leader does not warn about unknown PGs for a while.
+            long unreported = status.PgStates.Where(static s => PgStateNames.Parse(s.State).HasFlag(PgStates.Unknown))
+                .Sum(static s => s.Pgs);
+            return status.Health.Status != HealthSeverity.HealthOk
+                ? string.Join("; ", status.Health.Checks.Where(static c => !c.Muted).Select(static c => c.Summary))
+                : unreported == 0 ? null : $"{unreported} PG(s) have not reported their state yet";
+        },
+        timeout,
+        cancellationToken);
+
+    /// <summary>Waits until an OSD is in the given states. A null state is ignored.</summary>
+    /// <inheritdoc cref="WaitUntilCleanAsync"/>
+    public Task<TimeSpan> WaitForOsdAsync(int osd, bool? isUp, bool? isIn, TimeSpan timeout, CancellationToken cancellationToken =
+        default) =>
+        WaitAsync(
+            async () => (await _monitors.GetMapAsync(cancellationToken)).GetOsd(new OsdId(osd)) is not { } state
+                ? throw new AdminException(ErrorCode.OsdNotFound, $"osd.{osd} does not exist")
+                : (isUp ?? state.Up, isIn ?? state.In) == (state.Up, state.In) ? null
+                : $"osd.{osd} is {(state.Up ? "up" : "down")} and {(state.In ? "in" : "out")}",
+            timeout,
+            cancellationToken);
+
+    /// <param name="getBlocker">Returns the reason to keep waiting, or null when the state is reached.</param>
+    private async Task<TimeSpan> WaitAsync(Func<Task<string?>> getBlocker, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        long started = _monitors.Time.GetTimestamp();
+        while (await getBlocker() is { } blocker)
+        {
+            if (_monitors.Time.GetElapsedTime(started) > timeout)
+            {
+                throw new AdminException(ErrorCode.TimedOut, $"timed out after {UnitFormatter.FormatDuration(timeout)}: {blocker}");
+            }
+
+            await Task.Delay(WaitInterval, _monitors.Time, cancellationToken);
+        }
+
+        return _monitors.Time.GetElapsedTime(started);
+    }
+}

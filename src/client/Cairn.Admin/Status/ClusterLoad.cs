@@ -1,0 +1,32 @@
+using Cairn.Maps.Stats;
+using Cairn.Messaging.Wire;
+
+namespace Cairn.Admin.Status;
+
+/// <summary>The sources of load. Each list is sorted with the busiest entry first.</summary>
+public sealed record ClusterLoad(IReadOnlyList<LoadRow> Pools, IReadOnlyList<ClientLoadRow> Clients, IReadOnlyList<LoadRow> Osds)
+{
+    internal static ClusterLoad From(LoadReply reply) => new(
+        [.. reply.Pools.Select(ToRow)],
+        [.. reply.Clients.Select(static r => new ClientLoadRow(r.Load.Client, r.Load.Host, r.Name, GetReads(r.Load), GetWrites(r.Load)))],
+        [.. reply.Osds.Select(ToRow)]);
+
+    private static LoadRow ToRow(LoadReply.Types.Row row) => new(row.Name, GetReads(row.Load), GetWrites(row.Load));
+
+    private static IoStats GetReads(ClientLoad load) => ToStats(load.ReadOps, load.ReadBytes, load.ReadSeconds);
+
+    private static IoStats GetWrites(ClientLoad load) => ToStats(load.WriteOps, load.WriteBytes, load.WriteSeconds);
+
+    private static IoStats ToStats(double ops, double bytes, double seconds) => new(ops, bytes, ops > 0 ? 1000 * seconds / ops : 0);
+}
+
+/// <summary>The reads or the writes of the last few seconds.</summary>
+/// <param name="LatencyMs">The mean time from a request's arrival at the OSD to the reply.</param>
+public sealed record IoStats(double OpsPerSecond, double BytesPerSecond, double LatencyMs);
+
+/// <summary>The load on a pool or an OSD.</summary>
+public sealed record LoadRow(string Name, IoStats Reads, IoStats Writes);
+
+/// <summary>The load from one client on one pool.</summary>
+/// <param name="Client">The client name, or empty for the total of all unlisted clients.</param>
+public sealed record ClientLoadRow(string Client, string Host, string Pool, IoStats Reads, IoStats Writes);

@@ -1,0 +1,211 @@
+using Cairn.Admin.Connection;
+using Cairn.Admin.Files;
+using Cairn.Client;
+using Cairn.Maps;
+using Cairn.Maps.Namespaces;
+using Cairn.Messaging;
+using Cairn.Volumes;
+
+namespace Cairn.Admin.Volumes;
+
+/// <summary>
+/// The volume workflows that involve several pools, the cluster's state or local files. All others are methods of <see cref="VolumePool"/>.
+/// </summary>
+public sealed class VolumeAdmin
+{
+    private static readonly TimeSpan OutageTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan UsageTimeout = TimeSpan.FromSeconds(30);
+
+    private readonly MonitorConnection _monitors;
+
+    internal VolumeAdmin(MonitorConnection monitors) => _monitors = monitors;
+
+    /// <summary>Opens a pool's volumes. The result is valid until the <see cref="CairnAdmin"/> is disposed.</summary>
+    public async Task<VolumePool> OpenPoolAsync(string pool, CancellationToken cancellationToken = default) =>
+        await VolumePool.OpenAsync(await _monitors.GetClientAsync(cancellationToken), pool, cancellationToken);
+
+    /// <summary>Lists volumes by pool and name.</summary>
+    /// <param name="pool">The pool, or null for all pools that this client can access.</param>
+    public async Task<IReadOnlyList<VolumeReport>> ListAsync(string? pool = null, CancellationToken cancellationToken = default)
+    {
+        OsdMap map = (await _monitors.GetClientAsync(cancellationToken)).Map;
+        List<VolumeReport> all = [];
+        foreach (string name in pool is null ? map.Pools.Values.Select(static p => p.Name).Order(StringComparer.Ordinal)
+            : (IEnumerable<string>)[pool])
+        {
+            VolumePool volumes = await OpenPoolAsync(name, cancellationToken);
+            string? problem = GetPoolProblem(map, name);
+            try
+            {
+                List<VolumeInfo> found = await LimitDuringOutageAsync(
+                    name, problem, volumes.ListAsync(cancellationToken).ToListAsync(cancellationToken).AsTask(), cancellationToken);
+                all.AddRange(found.OrderBy(static v => v.Name, StringComparer.Ordinal).Select(v => new VolumeReport(v, problem)));
+            }
+            catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied && pool is null)
+            {
+                // The client has no access to this pool.
+            }
+        }
+
+        return all;
+    }
+
+    /// <summary>Gets a volume with its lock owners, snapshots and schedule.</summary>
+    /// <param name="countSpace">Whether to count used space, which needs the OSDs. If that fails, only a notice is sent.</param>
+    public async Task<VolumeReport> GetAsync(VolumePath path, bool countSpace = false, CancellationToken cancellationToken = default)
+    {
+        VolumePool volumes = await OpenPoolAsync(path.Pool, cancellationToken);
+        string? problem = GetPoolProblem((await _monitors.GetClientAsync(cancellationToken)).Map, path.Pool);
+        VolumeInfo volume =
+            await LimitDuringOutageAsync(path.Pool, problem, volumes.GetAsync(path.Name, cancellationToken), cancellationToken);
+        VolumeReport report = new(volume, problem) { LockOwners = [.. volumes.GetLockOwners(volume)] };
+        TimeSpan timeout = problem is null ? UsageTimeout : OutageTimeout;
+        IReadOnlyList<SnapshotUsage>? usage = !countSpace ? null : await TryCountAsync(
+            "snapshots", timeout, token => volumes.Snapshots.GetUsageAsync(volume, token).WaitAsync(token), cancellationToken);
+        return report with
+        {
+            AllocatedBytes = countSpace && report.IsReadable
+                ? await TryCountAsync("volume", timeout, token => GetAllocatedBytesAsync(volumes, volume, token), cancellationToken)
+                : null,
+            Schedule = await volumes.Snapshots.GetRulesAsync(volume, cancellationToken),
+            Snapshots = usage is not null
+                ? [.. usage.Select(static u => (u.Snapshot, (long?)u.ExclusiveBytes))]
+                : [.. (await volumes.Snapshots.ListAsync(volume, cancellationToken)).Select(static s => (s, (long?)null))],
+        };
+    }
+
+    /// <summary>Creates a snapshot of volumes atomically, even across pools.</summary>
+    /// <param name="name">The name of the snapshots, or null to identify them by number.</param>
+    /// <param name="freeze">Whether to flush and briefly freeze the file systems that this host has mounted from the volumes.</param>
+    /// <exception cref="AdminException">The freeze timed out. The snapshots exist, but are only crash-consistent.</exception>
+    public async Task<IReadOnlyList<VolumeSnapshot>> CreateSnapshotsAsync(
+        IReadOnlyCollection<VolumePath> volumes, string? name, bool freeze = false, CancellationToken cancellationToken = default)
+    {
+        Dictionary<string, VolumePool> pools = [];
+        foreach (string pool in volumes.Select(static v => v.Pool).Distinct())
+        {
+            pools.Add(pool, await OpenPoolAsync(pool, cancellationToken));
+        }
+
+        IReadOnlyList<VolumeSnapshot> created = [];
+        async Task CreateAsync() => created = await VolumeSnapshots.CreateGroupAsync(
+            [.. volumes.Select(v => (pools[v.Pool], VolumeReference.FromName(v.Name)))], name, cancellationToken);
+        if (!freeze)
+        {
+            await CreateAsync();
+        }
+        else if (!await new VolumeAttacher().RunWhileFrozenAsync(
+            volumes.Select(static v => $"{v.Volume}"), () => Task.Run(CreateAsync, cancellationToken), cancellationToken))
+        {
+            throw new AdminException(
+                ErrorCode.TimedOut,
+                "the snapshot was created, but the freeze timed out and the file systems were thawed early; "
+                + "the snapshot is only crash-consistent, as if it had been taken without --freeze");
+        }
+
+        return created;
+    }
+
+    /// <summary>Lists the extents that changed between a snapshot and a later one.</summary>
+    /// <param name="to">The later snapshot of the same volume, or null for its current contents.</param>
+    public async Task<IReadOnlyList<VolumeExtent>> ListChangesAsync(VolumePath from, string? to, CancellationToken cancellationToken =
+        default)
+    {
+        VolumePool volumes = await OpenPoolAsync(from.Pool, cancellationToken);
+        VolumeSnapshot since = await volumes.Snapshots.GetAsync(from.Name, from.Snapshot!, cancellationToken);
+        VolumeSnapshot? until = to is null ? null : await volumes.Snapshots.GetAsync(since.Volume, to, cancellationToken);
+        if (since.Id > until?.Id)
+        {
+            throw new AdminException(
+                ErrorCode.Usage,
+                $"snapshot {since} is newer than {until}; specify the earlier one first: 'cairn volume diff {until} {since}'");
+        }
+
+        await using Volume volume = until is null
+            ? await volumes.OpenAsync(since.Volume, readOnly: true, cancellationToken)
+            : await volumes.Snapshots.OpenAsync(since.Volume, $"{until.Id}", cancellationToken);
+        return await volume.MapChangesAsync(since.Id, 0, volume.Size, cancellationToken).ToListAsync(cancellationToken);
+    }
+
+    /// <summary>Exports a volume or snapshot to a file, device or stream. A file is replaced only when the export is complete.</summary>
+    /// <param name="path">The file or device, which is used if there is no stream.</param>
+    /// <param name="isDiff">Whether to write a diff instead of a raw image.</param>
+    /// <param name="since">The snapshot that the diff starts from, or null for the entire volume.</param>
+    /// <returns>What was exported, and whether an existing file was replaced.</returns>
+    public async Task<(VolumeInfo Volume, bool Replaced)> ExportAsync(
+        VolumePath source, string path, Stream? stream, bool isDiff, string? since, TransferCounter count,
+        CancellationToken cancellationToken = default)
+    {
+        VolumePool volumes = await OpenPoolAsync(source.Pool, cancellationToken);
+        VolumeInfo volume = source.Snapshot is null
+            ? await volumes.GetAsync(source.Name, cancellationToken)
+            : (await volumes.Snapshots.GetAsync(source.Name, source.Snapshot, cancellationToken)).Volume;
+        string? snapshot = source.Snapshot is null ? null : $"{volume.SnapshotId}";
+        count.TotalBytes = isDiff ? null : volume.Size;
+        await using ExportFileStream? file = stream is null ? ExportFileStream.Open(path, count.TotalBytes ?? 0) : null;
+        await (isDiff
+            ? volumes.Transfer.ExportDiffAsync(volume, stream ?? file!, since, snapshot, count, cancellationToken)
+            : (Task)volumes.Transfer.ExportAsync(volume, stream ?? file!, snapshot, count, cancellationToken));
+        return (volume, file?.Commit() == true);
+    }
+
+    /// <summary>Creates a volume from a raw image. The size of a block device is detected.</summary>
+    public async Task<VolumeInfo> ImportAsync(
+        VolumePath path, Stream input, VolumeImportOptions options, TransferCounter count, CancellationToken cancellationToken = default)
+    {
+        options = options with { Size = options.Size ?? (input is FileStream disk ? ExportFileStream.GetDiskSize(disk) : null) };
+        count.TotalBytes = input is { CanSeek: true, Length: > 0 } ? input.Length : options.Size;
+        return await (await OpenPoolAsync(path.Pool, cancellationToken))
+            .Transfer.ImportAsync(path.Name, input, options, count, cancellationToken);
+    }
+
+    private static string? GetPoolProblem(OsdMap map, string name)
+    {
+        Pool? pool = map.FindPool(name);
+        int unavailablePgs = pool is null ? 0 : TakeoverProtocol.GetBarrierPgs(map, pool.Id).Select(pg => map.MapPg(pg))
+            .Count(m => !m.ActingPrimary.IsValid || m.Acting.Count(static o => o.IsValid) < pool.MinSize);
+        return map.Flags.HasFlag(OsdMapFlags.Pause) ? "I/O blocked: the cluster is paused"
+            : unavailablePgs > 0 ? $"I/O blocked: {unavailablePgs} of {pool!.PgNum} PGs are below min_size (see 'cairn health detail')"
+            : pool?.Flags.HasFlag(PoolFlags.Full) == true ? "writes blocked: the pool is full"
+            : map.Flags.HasFlag(OsdMapFlags.Full) ? "writes blocked: the cluster is full"
+            : null;
+    }
+
+    private static async Task<long?> GetAllocatedBytesAsync(VolumePool volumes, VolumeInfo info, CancellationToken cancellationToken)
+    {
+        await using Volume volume = await volumes.OpenAsync(info, readOnly: true, cancellationToken);
+        return await volume.MapAsync(0, volume.Size, cancellationToken)
+            .AggregateAsync(0L, static (sum, extent) => sum + (extent.IsData ? extent.Length : 0), cancellationToken)
+            .AsTask().WaitAsync(cancellationToken);
+    }
+
+    /// <returns>Null if counting failed or timed out. Everything else is worth reporting without it.</returns>
+    private async Task<T?> TryCountAsync<T>(
+        string subject, TimeSpan timeout, Func<CancellationToken, Task<T>> count, CancellationToken cancellationToken)
+    {
+        using TimeoutSource limit = new(timeout, _monitors.Time, cancellationToken);
+        try
+        {
+            return await count(limit.Token);
+        }
+        catch (Exception e) when (e is CairnException or OperationCanceledException && !cancellationToken.IsCancellationRequested)
+        {
+            string reason = e is CairnException ? e.Message : $"timed out after {UnitFormatter.FormatDuration(timeout)}";
+            _monitors.Notify($"cannot calculate the space used by the {subject}: {reason}");
+            return default;
+        }
+    }
+
+    /// <summary>Awaits a read from a pool. During an outage the wait has a timeout, so that the user finds out what is wrong.</summary>
+    private async Task<T> LimitDuringOutageAsync<T>(string pool, string? problem, Task<T> reading, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await reading.WaitAsync(problem is null ? Timeout.InfiniteTimeSpan : OutageTimeout, _monitors.Time, cancellationToken);
+        }
+        catch (TimeoutException)
+        {
+            throw new AdminException(ErrorCode.PgUnavailable, $"cannot list the volumes in pool '{pool}': {problem}");
+        }
+    }
+}

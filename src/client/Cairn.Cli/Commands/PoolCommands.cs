@@ -1,0 +1,57 @@
+using Cairn.Admin.Pools;
+using Cairn.Cli.Shell;
+
+namespace Cairn.Cli.Commands;
+
+/// <summary>`cairn pool`.</summary>
+internal static class PoolCommands
+{
+    public static Command Create() => Group(
+        "pool", "Manage pools.",
+        Define(
+            "create", "Create a pool.",
+            PoolName, Value<uint?>("--pg-num", "Fixed number of placement groups. If omitted, the autoscaler adds PGs as the pool grows."),
+            Value<int?>("--size", "Number of replicas of each object. Default: osd_pool_default_size."),
+            Value<int?>("--min-size", "Minimum number of replicas that a PG needs to serve I/O. Default: half the pool size, rounded up."),
+            Text("--rule", "CRUSH rule name."), Force("Create the pool even if there are too few OSDs to place all replicas."),
+            (cli, name, pgs, size, minSize, rule, force) =>
+                cli.ShowAsync(cli.Admin.Pools.CreateAsync(name, new PoolLayout(pgs, size, minSize, rule), force, cli.Token))),
+        Define(
+            "ls", "List pools.", Flag("--long -l", "Show each pool's size, PG count and CRUSH rule."),
+            (cli, detail) => cli.ShowAsync(cli.Admin.Pools.ListAsync(cli.Token), pools => pools.Select(p => detail ? Format(p) : p.Name))),
+        Define(
+            "rm", "Remove a pool and all its objects.",
+            PoolName, Text("confirm-pool", "Pool name, repeated to confirm that all its objects will be deleted."),
+            Confirm("Remove the pool even if it contains objects or volumes."),
+            Force("Remove the pool even if it has open volumes. I/O to those volumes fails. Implies --yes-i-really-mean-it."),
+            (cli, name, again, confirm, force) => cli.ShowAsync(cli.Admin.Pools.RemoveAsync(name, again, confirm, force, cli.Token))),
+        Define(
+            "rename", "Rename a pool.", PoolName, Text("new-name", "New name of the pool."),
+            (cli, name, newName) => cli.ShowAsync(cli.Admin.Pools.RenameAsync(name, newName, cli.Token))),
+        Define(
+            "set", "Change a pool setting.",
+            PoolName, Text("setting", $"Pool setting: one of {string.Join(", ", PoolAdmin.SettingNames)}."),
+            Text("value", "New value. Sizes and durations can have units, such as 10GiB or 12h."),
+            Force("Allow a pool size of 1, a size that CRUSH cannot place, or a min_size that some PGs do not currently reach."),
+            (cli, pool, setting, value, force) => cli.ShowAsync(cli.Admin.Pools.SetAsync(pool, setting, value, force, cli.Token))),
+        Define(
+            "get", "Show pool settings.", PoolName, Text("setting", "Pool setting to show, or 'all'.").Default("all"),
+            (cli, pool, setting) => cli.ShowAsync(
+                cli.Admin.Pools.GetSettingsAsync(pool, setting == "all" ? null : setting, cli.Token), all =>
+                    all.Select(s => $"{s.Key}: {s.Value}"))),
+        Define(
+            "autoscale-status", "Show each pool's target PG count and how the PG autoscaler calculated that target.",
+            cli => cli.ShowAsync(cli.Admin.Pools.GetAutoscalePlansAsync(cli.Token), static pools =>
+            [
+                .. TextTable.Format(
+                    "POOL|MODE|>STORED|>PGS|>TARGET|REASON", pools, static p =>
+                        [p.Pool, p.Mode, FormatBytes(p.Bytes), p.PgNum, p.Goal, p.Reason]),
+                .. pools.Where(static p => p.Next > p.PgNum).Select(static p => p.BlockedBy.Length == 0
+                    ? $"pool '{p.Pool}' will be scaled up to {p.Next} PGs"
+                    : $"pool '{p.Pool}' cannot be scaled to {p.Next} PGs yet: {p.BlockedBy}"),
+            ])));
+
+    public static string Format(PoolInfo p) =>
+        $"pool {p.Id} '{p.Name}' {p.Type} size {p.Size} min_size {p.MinSize} crush_rule {p.CrushRule} pg_num {p.PgNum} pgp_num {p.PgpNum} "
+        + $"flags {p.Flags}";
+}

@@ -1,0 +1,83 @@
+using System.Text;
+using Cairn.Admin.Files;
+using Cairn.Common;
+using Cairn.Hosting;
+using Spectre.Console;
+
+namespace Cairn.Cli.Shell;
+
+/// <summary>
+/// Shows a progress bar during a transfer. The bar is drawn only on a terminal, and on standard error so that data can go to standard
+/// output.
+/// </summary>
+internal static class TransferProgress
+{
+    private static readonly TimeSpan RefreshInterval = TimeSpan.FromMilliseconds(100);
+
+    /// <returns>The amount of data transferred and the time taken.</returns>
+    public static async Task<TransferView> RunAsync(Invocation cli, string title, Func<TransferCounter, Task> transfer)
+    {
+        TransferCounter count = new();
+        long started = cli.Time.GetTimestamp();
+        Task running = transfer(count);
+        if (!Console.IsErrorRedirected && !cli.IsJson)
+        {
+            await ShowProgressBarAsync(PrintableText.Sanitize(title), count, running, cli.Time);
+        }
+
+        await running;
+        TimeSpan elapsed = cli.Time.GetElapsedTime(started);
+        return new TransferView(count.Files, count.Bytes, Math.Round(elapsed.TotalSeconds, 3));
+    }
+
+    private static async Task ShowProgressBarAsync(string title, TransferCounter count, Task running, TimeProvider time)
+    {
+        IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new StderrConsoleOutput() });
+        Progress progress = console.Progress()
+            .AutoClear(true)
+            .Columns(
+                new TaskDescriptionColumn(),
+                new ProgressBarColumn(),
+                new PercentageColumn(),
+                new DownloadedColumn(),
+                new TransferSpeedColumn(),
+                new SpinnerColumn());
+        await progress.StartAsync(async context =>
+        {
+            ProgressTask bar = context.AddTask(Markup.Escape(title));
+            while (!running.IsCompleted)
+            {
+                (bar.MaxValue, bar.IsIndeterminate, bar.Value) = (count.TotalBytes ?? 1, count.TotalBytes is null, count.Bytes);
+                bar.Description = count.Files > 0 ? $"{Markup.Escape(title)} ({count.Files} file(s))" : Markup.Escape(title);
+                await Task.WhenAny(running, Task.Delay(RefreshInterval, time, CancellationToken.None));
+            }
+
+            bar.Value = count.Bytes;
+        });
+    }
+
+    /// <summary>The bar is drawn with escape codes, which must bypass <see cref="EscapingTextWriter"/>.</summary>
+    private sealed class StderrConsoleOutput : IAnsiConsoleOutput
+    {
+        private readonly AnsiConsoleOutput _consoleOutput = new(Console.Error);
+
+        public TextWriter Writer => EscapingTextWriter.RawError;
+
+        public bool IsTerminal => true;
+
+        public int Width => _consoleOutput.Width;
+
+        public int Height => _consoleOutput.Height;
+
+        public void SetEncoding(Encoding encoding)
+        {
+            // The terminal already uses the locale's encoding.
+        }
+    }
+}
+
+internal sealed record TransferView(long Files, long Bytes, double Seconds)
+{
+    internal string Throughput =>
+        $"{FormatBytes(Bytes)} in {FormatDuration(TimeSpan.FromSeconds(Seconds))} ({FormatBytes(Seconds > 0 ? Bytes / Seconds : 0)}/s)";
+}

@@ -1,0 +1,50 @@
+namespace Cairn.Maps.Stats;
+
+/// <summary>The components of a PG's state, as flags.</summary>
+[Flags]
+public enum PgStates
+{
+    None = 0,
+    Active = 1 << 0,
+    Clean = 1 << 1,
+    Peering = 1 << 2,
+    Down = 1 << 3,
+    Incomplete = 1 << 4,
+    Degraded = 1 << 5,
+    Undersized = 1 << 6,
+    Stale = 1 << 7,
+    Inconsistent = 1 << 8,
+    RecoveryUnfound = 1 << 9,
+    BackfillTooFull = 1 << 10,
+    RecoveryTooFull = 1 << 11,
+    Unknown = 1 << 12,
+}
+
+/// <summary>The only place that interprets the names which OSDs report, such as <c>active+undersized+degraded</c>.</summary>
+public static class PgStateNames
+{
+    public static PgStates Parse(string text) => text.Split('+').Aggregate(PgStates.None, static (all, name) => all | ParseStateName(name));
+
+    private static PgStates ParseStateName(string name) => name switch
+    {
+        "active" => PgStates.Active,
+        "clean" => PgStates.Clean,
+        "peering" => PgStates.Peering,
+        "down" => PgStates.Down,
+        "incomplete" => PgStates.Incomplete,
+        "degraded" => PgStates.Degraded,
+        "undersized" => PgStates.Undersized,
+        "stale" => PgStates.Stale,
+        "inconsistent" => PgStates.Inconsistent,
+        "recovery_unfound" or "backfill_unfound" => PgStates.RecoveryUnfound,
+        "backfill_toofull" => PgStates.BackfillTooFull,
+        "recovery_toofull" => PgStates.RecoveryTooFull,
+        "unknown" => PgStates.Unknown,
+        _ => PgStates.None, // No check needs the other states: remapped, backfilling, scrubbing, ...
+    };
+}
+
+public sealed partial class PgStat
+{
+    public PgStates States => PgStateNames.Parse(State);
+}

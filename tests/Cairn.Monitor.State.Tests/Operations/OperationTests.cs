@@ -1,0 +1,146 @@
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Safety;
+using static Cairn.Maps.Commands.OperationKind;
+using static Cairn.Monitor.State.Tests.Operations.OperationWorld;
+
+namespace Cairn.Monitor.State.Tests.Operations;
+
+public sealed class OperationTests
+{
+    private static readonly Func<int, Command>[] Destructive =
+    [
+        static osd => Start(Replace, osd, now: true),
+        static osd => Start(Replace, osd),
+        static osd => Start(Retire, osd),
+        static osd => Start(Drain, osd),
+        static osd => new() { OperationStart = new() { Kind = RemoveHost, Host = $"host{osd}" } },
+        static osd => new() { OsdMaintenance = new() { Osds = { osd }, Maintenance = true } },
+        static osd => new() { OsdOut = new() { Osds = { osd } } },
+        static osd => new() { OsdDown = new() { Osds = { osd } } },
+        static osd => new() { OsdReweight = new() { Osd = osd, Weight = 0 } },
+        static osd => new() { OsdDestroy = new() { Osd = osd } },
+        static osd => new() { OsdRemove = new() { Osd = osd } },
+        static osd => new() { CrushReweight = new() { Item = $"osd.{osd}", Weight = 0 } },
+        static osd => new() { CrushRemove = new() { Item = $"osd.{osd}" } },
+        static _ => new() { PoolSet = new() { Pool = "p", Variable = "min_size", Value = "3" } },
+    ];
+
+    [Theory]
+    [InlineData(3)]
+    [InlineData(4)]
+    [InlineData(5)]
+    public void No_pair_of_concurrent_destructive_commands_leaves_a_PG_below_min_size(int osds) => Assert.All(
+        from first in Destructive from second in Destructive select (Command[])[first(0), second(1)],
+        pair =>
+        {
+            OperationWorld cluster = new(osds);
+            cluster.Submit(pair);
+            foreach (Action step in (Action[])[cluster.Tick, cluster.Tick, cluster.Recover, cluster.Tick, cluster.Tick, cluster.Tick])
+            {
+                step();
+                Assert.Empty(cluster.Unavailable);
+            }
+
+            OsdMap map = cluster.World.Map;
+            Assert.All(map.EnumeratePgs(),
+                pg => Assert.InRange(SafetyPolicy.GetEventualPlacement(map)(pg).Length, map.Pools[1].MinSize, 3));
+        });
+
+    [Fact]
+    public void Only_one_of_three_immediate_replacements_is_approved()
+    {
+        ChangeResult[] results =
+            new OperationWorld(3).Submit([.. Enumerable.Range(0, 3).Select(static osd => Start(Replace, osd, now: true))]);
+        Assert.Equal([null, ErrorCode.UnsafeToStop, ErrorCode.UnsafeToStop], results.Select(static r => r.Code));
+        ErrorAssert.Mentions(results[1].Message, "already being replaced or removed: osd.0");
+    }
+
+    [Fact]
+    public void An_OSD_is_not_stopped_if_a_host_in_maintenance_depends_on_it() => ResultAssert.Is(
+        ErrorCode.UnsafeToStop, new OperationWorld(3).Submit(Destructive[5](2), Start(Replace, 1, now: true))[1], "host2");
+
+    [Fact]
+    public void A_host_is_removed_only_after_its_data_has_moved_and_the_command_can_be_repeated()
+    {
+        OperationWorld cluster = new(8, perHost: 2);
+        Assert.Equal([1ul, 1ul], cluster.Submit(Destructive[4](0), Destructive[4](0)).Select(static r => r.Operation));
+        cluster.Tick();
+        cluster.Tick();
+        Assert.True(cluster.World.Osd(0).Up);
+        ResultAssert.Is(ErrorCode.InUse, cluster.Submit(Start(Replace, 1))[0], "operation 1", "client.admin");
+
+        cluster.Settle();
+        Assert.Equal(OperationPhase.Completed, cluster.World.State.Operations.Records[1].Phase);
+        Assert.Null(cluster.World.Map.GetOsd(new OsdId(1)));
+        Assert.Null(cluster.World.Map.Crush.Tree.FindBucket("host0"));
+    }
+
+    [Theory]
+    [InlineData(Drain)]
+    [InlineData(Retire)]
+    [InlineData(Replace)]
+    public void Canceling_restores_the_weights(OperationKind kind)
+    {
+        OperationWorld cluster = new(4);
+        OsdMap before = cluster.World.Map;
+        cluster.Submit(Start(kind, 0));
+        Assert.DoesNotContain(before.EnumeratePgs(), pg => cluster.World.Map.MapPg(pg).Up.Contains(new OsdId(0)));
+        Assert.Null(cluster.Submit(new Command { OperationCancel = new() { Id = 1 } })[0].Code);
+        cluster.Settle();
+        Assert.All(before.EnumeratePgs(), pg => Assert.Equal(before.MapPg(pg).Up.ToArray(), cluster.World.Map.MapPg(pg).Up.ToArray()));
+    }
+
+    [Theory]
+    [InlineData(Retire)]
+    [InlineData(Replace)]
+    public void An_OSD_with_most_of_the_weight_can_leave(OperationKind kind)
+    {
+        OperationWorld cluster =
+            new(4, prepare: static w => w.Command(new Command { CrushReweight = new() { Item = "osd.3", Weight = 200 } }));
+        Assert.Null(cluster.Submit(Start(kind, 3))[0].Code);
+        cluster.Settle();
+        Assert.Equal(OperationPhase.Completed, cluster.World.State.Operations.Records[1].Phase);
+        Assert.Null(cluster.World.Map.Crush.Tree.GetWeight(3));
+    }
+
+    [Fact]
+    public void A_drain_is_refused_if_PGs_would_have_fewer_replicas()
+    {
+        ChangeResult[] results = new OperationWorld(4).Submit(Start(Drain, 0), Start(Drain, 1));
+        Assert.Null(results[0].Code);
+        ResultAssert.Is(ErrorCode.InsufficientCapacity, results[1], "undersized");
+    }
+
+    [Theory]
+    [InlineData(100)]
+    [InlineData(10_000)]
+    public void A_drain_is_refused_if_it_would_fill_an_OSD_however_large_another_one_is(ulong lastCapacity)
+    {
+        OperationWorld cluster =
+            new(4) { Report = osd => new() { Osd = osd, UsedBytes = 89, CapacityBytes = osd == 3 ? lastCapacity : 100 } };
+        Assert.Matches(@"^osd\.\d would be \d+% full", cluster.Submit(Start(Drain, 0))[0].Message);
+    }
+
+    /// <param name="badOsd">The OSD that has the bad replicas, or -1 if that is not known yet.</param>
+    [Theory]
+    [InlineData(0, false, true)]
+    [InlineData(1, false, false)]
+    [InlineData(1, true, false)]
+    [InlineData(-1, false, false)]
+    [InlineData(-1, true, false)]
+    public void An_OSD_that_may_have_the_only_good_replica_is_not_destroyed_even_while_it_is_down(int badOsd, bool isDown, bool isDestroyed)
+    {
+        OperationWorld cluster = new(3)
+        {
+            EditStat = stat => stat.MergeFrom(
+                new PgStat { ScrubErrors = 1, ScrubErrorsByOsd = { new ScrubErrorCount { Osd = badOsd, Errors = 1 } } }),
+        };
+        _ = isDown ? cluster.World.MarkDown(0) : null;
+        cluster.Submit(Start(Replace, 0, now: true));
+        cluster.Settle();
+        Assert.Equal(isDestroyed, cluster.World.Osd(0).Destroyed);
+    }
+}
