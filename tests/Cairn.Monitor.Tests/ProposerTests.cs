@@ -1,5 +1,6 @@
 using System.Reflection;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Volumes;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
@@ -14,23 +15,12 @@ namespace Cairn.Monitor.Tests;
 
 public sealed class ProposerTests
 {
+    private readonly List<LogEntry> _entries = [];
+
     [Fact]
     public async Task A_change_that_cannot_be_applied_is_refused_without_affecting_others()
     {
-        StateFeed feed = new();
-        feed.Publish(MonitorState.Empty.Apply(
-            new LogEntry { Changes = { new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } } } }).State);
-        IRaftCluster cluster = DispatchProxy.Create<IRaftCluster, AlwaysCommittingCluster>();
-        ((AlwaysCommittingCluster)(object)cluster).Feed = feed;
-        Proposer proposer = new(
-            cluster,
-            static () => 1,
-            feed,
-            static () => new Limits(),
-            static () => FeatureGates.Latest,
-            Hang.Limit,
-            new ClusterClock(feed, TimeProvider.System),
-            NullLogger.Instance);
+        (Proposer proposer, StateFeed feed) = CreateProposer();
 
         // The changes are batched into one entry, because the proposer is not running yet.
         Change broken = new() { OsdBooted = new OsdBooted { Uuid = ByteString.CopyFrom(1, 2, 3) } };
@@ -48,6 +38,44 @@ public sealed class ProposerTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
     }
 
+    [Fact]
+    public async Task Small_commands_for_many_volumes_do_not_queue_up_before_the_command_of_another_sender()
+    {
+        Proposer proposer = CreateProposer().Proposer;
+        VolumeCommand group = new() { SnapshotCreate = new(), Volumes = { Enumerable.Repeat(new VolumeTarget(), 50) } };
+        Task<ChangeResult> Propose(string entity, Command command) => proposer.ProposeAsync(
+            new Change { Command = TestQuorum.WithId(command), Sender = new Sender { Entity = entity } }, CancellationToken.None);
+        Task<ChangeResult>[] flood = [.. Enumerable.Range(0, 3).Select(_ => Propose("client.reader", new Command { Volume = group }))];
+        Task<ChangeResult> other = Propose("client.admin", TestQuorum.CreateOsd(Guid.NewGuid()));
+        using CancellationTokenSource stop = new();
+        Task running = proposer.RunAsync(stop.Token);
+
+        await Task.WhenAll([.. flood, other]);
+        Assert.Equal(["client.reader", "client.admin"], _entries[0].Changes.Select(static c => c.Sender.Entity));
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
+    }
+
+    private (Proposer Proposer, StateFeed Feed) CreateProposer()
+    {
+        StateFeed feed = new();
+        feed.Publish(MonitorState.Empty.Apply(
+            new LogEntry { Changes = { new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } } } }).State);
+        IRaftCluster cluster = DispatchProxy.Create<IRaftCluster, AlwaysCommittingCluster>();
+        ((AlwaysCommittingCluster)(object)cluster).Feed = feed;
+        ((AlwaysCommittingCluster)(object)cluster).Entries = _entries;
+        Proposer proposer = new(
+            cluster,
+            static () => 1,
+            feed,
+            static () => new Limits(),
+            static () => FeatureGates.Latest,
+            Hang.Limit,
+            new ClusterClock(feed, TimeProvider.System),
+            NullLogger.Instance);
+        return (proposer, feed);
+    }
+
     /// <summary>A single-node cluster that is the leader and applies every proposal immediately.</summary>
     public class AlwaysCommittingCluster : DispatchProxy
     {
@@ -55,13 +83,16 @@ public sealed class ProposerTests
 
         internal StateFeed Feed { get; set; } = null!;
 
+        internal List<LogEntry> Entries { get; set; } = [];
+
         protected override object? Invoke(MethodInfo? method, object?[]? arguments)
         {
             if (method!.Name == "ReplicateAsync")
             {
                 BinaryLogEntry entry = (BinaryLogEntry)arguments![0]!;
                 ProposalBatch batch = (ProposalBatch)entry.Context!;
-                AppliedEntry applied = Feed.State.Apply(LogEntry.Parser.ParseFrom(entry.Content.Span));
+                Entries.Add(LogEntry.Parser.ParseFrom(entry.Content.Span));
+                AppliedEntry applied = Feed.State.Apply(Entries[^1]);
                 Assert.Equal(applied.State.Map, batch.GetDryRunResult(Feed.State)?.State.Map);
                 Feed.Publish(applied.State);
                 Assert.Null(batch.GetDryRunResult(Feed.State));

@@ -191,9 +191,10 @@ public sealed partial class VolumeSnapshots
         IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes, VolumeSnapshotCreate create, CancellationToken cancellationToken)
     {
         CatalogClient catalog = volumes[0].Pool.Catalog;
+        volumes = [.. volumes.DistinctBy(static v => v.Pool.GetTarget(v.Volume))];
         VolumeCommand describe = new() { Volumes = { volumes.Select(static v => v.Pool.GetTarget(v.Volume)) }, Describe = new() };
         VolumeReply found = await catalog.SendAsync(describe, cancellationToken).NoContext();
-        VolumeTarget[] targets = [.. found.Volumes.Select(static v => new VolumeTarget { Pool = v.Pool, Id = v.Record.Id }).Distinct()];
+        VolumeTarget[] targets = [.. found.Volumes.Select(static v => new VolumeTarget { Pool = v.Pool, Id = v.Record.Id })];
         PoolContext[] contexts = [.. volumes.Zip(found.Volumes, static (v, d) => ObjectNames.GetContext(v.Pool.Context, d.Record.Id))];
         OpenHandle? handle = null;
         try

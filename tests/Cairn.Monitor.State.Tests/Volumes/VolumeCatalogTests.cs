@@ -265,7 +265,7 @@ public sealed class VolumeCatalogTests
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Create("w"));
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Update("v", SetLabel("xx")));
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Snapshot("v", "s"));
-        VolumeCommand describe = new() { Describe = new(), Volumes = { Enumerable.Repeat(GetTarget("0"), 100) } };
+        VolumeCommand describe = new() { Describe = new(), Volumes = { Enumerable.Range(0, 64).Select(static i => GetTarget($"{i}")) } };
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Run(describe));
         ErrorAssert.Mentions(_world.GetHealth("POOL_NEAR_MAP_LIMIT"), "volume records");
         Ok(_world.Update("v", SetLabel("")));

@@ -20,6 +20,27 @@ public sealed class ChangedExtentTests
             await volume.MapChangesAsync(since.Id, 0, volume.Size).ToListAsync());
     });
 
+    [Theory]
+    [InlineData("7fffffffffffffff")]
+    [InlineData("ffffffffffffffff")]
+    [InlineData("0001000000000001")] // Its offset overflows to that of the second object.
+    [InlineData("00000fffffffffff")] // The last object of the largest volume.
+    [InlineData("1")]
+    public void A_stray_object_affects_neither_a_diff_nor_a_restore(string name) => Simulate(async world =>
+    {
+        await world.CreateFilledAsync(1, objects: 2);
+        VolumeSnapshot since = await world.Pool.Snapshots.CreateAsync("v", "s");
+        await using (Volume volume = await world.Pool.OpenAsync("v"))
+        {
+            await volume.WriteAsync(0, Bytes(2, Block));
+            await ObjectNames.GetContext(world.Pool.Context, volume.Info.Id).WriteFullAsync(name, Bytes(5, Block));
+            Assert.Equal([new VolumeExtent(0, Block, true)], await volume.MapChangesAsync(since.Id, 0, volume.Size).ToListAsync());
+        }
+
+        await world.Pool.Snapshots.RestoreAsync("v", "s");
+        AssertBytes(Bytes(1, 2 * ObjectSize), await world.ReadAsync());
+    });
+
     [Fact]
     public void Data_that_a_clone_has_copied_from_its_parent_has_not_changed() => Simulate(async world =>
     {

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Volumes.Clones;
@@ -73,7 +72,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         SortedSet<long> numbers = [];
         await foreach (string name in view.Objects.ListChangesAsync(since, cancellationToken).NoContext())
         {
-            if (long.TryParse(name, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long number))
+            if (ObjectNames.TryParse(name, volume.Info.ObjectSize, out long number))
             {
                 numbers.Add(number);
             }

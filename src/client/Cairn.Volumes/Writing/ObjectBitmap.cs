@@ -1,4 +1,5 @@
 using System.Collections;
+using System.Collections.Concurrent;
 using System.Numerics;
 
 namespace Cairn.Volumes.Writing;
@@ -17,8 +18,7 @@ internal sealed class ObjectBitmap
 
     private const int BitsPerWord = 64;
 
-    private readonly Lock _lock = new();
-    private ulong[]?[] _chunks = new ulong[]?[4];
+    private readonly ConcurrentDictionary<int, ulong[]> _chunks = new(concurrencyLevel: 1, capacity: 1);
 
     public static int GetChunkIndex(long number) => (int)(number / ChunkObjects);
 
@@ -38,17 +38,7 @@ internal sealed class ObjectBitmap
             words[i / BitsPerWord] &= exists[i] ? ulong.MaxValue : ~GetBitMask(i);
         }
 
-        lock (_lock)
-        {
-            ulong[]?[] chunks = _chunks;
-            if (chunk >= chunks.Length)
-            {
-                Array.Resize(ref chunks, Math.Max(chunk + 1, chunks.Length * 2));
-            }
-
-            chunks[chunk] ??= words; // Keep an existing chunk, because it may record newer writes.
-            Volatile.Write(ref _chunks, chunks);
-        }
+        _chunks.TryAdd(chunk, words); // Keep an existing chunk, because it may record newer writes.
     }
 
     /// <summary>
@@ -93,11 +83,7 @@ internal sealed class ObjectBitmap
         return to;
     }
 
-    private ulong[]? GetChunk(int chunk)
-    {
-        ulong[]?[] chunks = Volatile.Read(ref _chunks);
-        return chunk < chunks.Length ? Volatile.Read(ref chunks[chunk]) : null;
-    }
+    private ulong[]? GetChunk(int chunk) => _chunks.TryGetValue(chunk, out ulong[]? words) ? words : null;
 
     private static int GetWordIndex(long number) => (int)(number % ChunkObjects) / BitsPerWord;
 

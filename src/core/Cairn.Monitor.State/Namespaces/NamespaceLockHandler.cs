@@ -84,6 +84,12 @@ internal static class NamespaceLockHandler
 
     public static ChangeResult Release(Draft draft, NamespaceRelease command)
     {
+        if (draft.FeatureLevel >= FeatureGates.VolumeCatalog && (command.Namespace.Length > NamespaceValidator.MaxNameLength
+            || command.Entity.Length > MaxTextLength || command.LeftEndpoint.Length > MaxTextLength || command.Entity.Any(char.IsControl)))
+        {
+            return ChangeResult.Invalid("the namespace, the lock owner and its endpoint must have valid names");
+        }
+
         var id = new NamespaceId(command.Pool, command.Namespace);
         NamespaceState state = draft.Map.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id);
         NamespaceWriter? writer = state.FindWriter(command.Entity, command.Incarnation);

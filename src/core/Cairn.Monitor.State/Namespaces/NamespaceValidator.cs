@@ -7,11 +7,11 @@ namespace Cairn.Monitor.State.Namespaces;
 /// <summary>Checks the preconditions for adding namespace state to the map. In particular, every up OSD must support it.</summary>
 internal static class NamespaceValidator
 {
-    // Namespaces are part of every full map, and each epoch iterates over them.
+    // Namespaces are part of every full map, and each epoch iterates over them. The limit is per pool since the volume catalog.
     private const int MaxNamespaces = 50_000;
 
     // The same as osd_max_object_namespace_len.
-    private const int MaxNameLength = 256;
+    public const int MaxNameLength = 256;
 
     private const int MaxListedOsds = 5;
 
@@ -23,7 +23,8 @@ internal static class NamespaceValidator
             return refusal;
         }
 
-        bool exceedsLimit = draft.Map.Namespaces.Count >= MaxNamespaces && draft.Map.FindNamespace(pool, name) is null;
+        bool exceedsLimit = draft.Map.Namespaces.Count >= MaxNamespaces && draft.Map.FindNamespace(pool, name) is null
+            && (draft.FeatureLevel < FeatureGates.VolumeCatalog || draft.Map.Namespaces.Keys.Count(n => n.Pool == pool) >= MaxNamespaces);
         return ValidateName(draft, pool, name, minLength: 1) ?? (exceedsLimit
             ? ChangeResult.Refused(ErrorCode.LimitExceeded, $"too many namespaces are locked or in the trash (maximum {MaxNamespaces})")
             : null);

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Volumes;
@@ -94,24 +95,42 @@ public sealed record VolumeCatalog
     private VolumeCatalog Replace(VolumeKey key, CatalogVolume? volume) =>
         Reindex(Find(key), volume).WithPool(key.Pool, p => p.With(key.Id, volume));
 
-    private VolumeCatalog Reindex(CatalogVolume? before, CatalogVolume? after) =>
-        Index(before, isAdded: false).Index(after, isAdded: true);
-
-    private VolumeCatalog Index(CatalogVolume? volume, bool isAdded)
+    /// <summary>Updates the indexes only for what has changed, because a volume may have thousands of handles.</summary>
+    private VolumeCatalog Reindex(CatalogVolume? before, CatalogVolume? after)
     {
-        VolumeCatalog next = volume?.Record.Parent is { } parent
-            ? this with { Children = UpdateIndex(Children, (new VolumeKey(parent.Pool, parent.Id), parent.Snapshot), volume.Key, isAdded) }
-            : this;
-        foreach (Maps.Volumes.VolumeHandle handle in volume?.Handles ?? [])
+        VolumeKey key = (before ?? after)?.Key ?? default;
+        (ImmutableArray<VolumeHandle> old, ImmutableArray<VolumeHandle> now) = (before?.Handles ?? [], after?.Handles ?? []);
+        int same = old.AsSpan().CommonPrefixLength(now.AsSpan(), ReferenceEqualityComparer.Instance);
+        IEnumerable<VolumeHandle> Except(ImmutableArray<VolumeHandle> first, ImmutableArray<VolumeHandle> second) =>
+            first.Skip(same).Except<VolumeHandle>(second.Skip(same), ReferenceEqualityComparer.Instance);
+
+        // A removed handle may have shared its session or export name with one that remains.
+        VolumeHandle[] removed = [.. Except(old, now)];
+        HashSet<VolumeSession> sessions = [.. removed.Select(VolumeSession.Of)];
+        HashSet<string> exports = [.. removed.Select(static h => h.ExportName).Where(static name => name.Length > 0)];
+        VolumeCatalog next = IndexParent(before, isAdded: false).IndexParent(after, isAdded: true);
+        next = removed.Aggregate(next, (catalog, h) => catalog.CountHandle(h, isAdded: false).IndexHandle(key, h, isAdded: false));
+        next = Except(now, old).Aggregate(next, (catalog, h) => catalog.CountHandle(h, isAdded: true).IndexHandle(key, h, isAdded: true));
+        foreach (VolumeHandle handle in removed.Length > 0 ? now : [])
         {
-            next = handle.Lapsed ? next with { TombstoneCounts = Count(next.TombstoneCounts, handle.Entity, isAdded) } : next with
-            {
-                Sessions = UpdateIndex(next.Sessions, VolumeSession.Of(handle), volume!.Key, isAdded),
-                HandleCounts = Count(next.HandleCounts, handle.Entity, isAdded),
-            };
+            bool keepsSession = !handle.Lapsed && sessions.Remove(VolumeSession.Of(handle));
+            next = exports.Remove(handle.ExportName) || keepsSession ? next.IndexHandle(key, handle, isAdded: true) : next;
         }
 
-        return (volume?.Handles ?? []).Where(static h => h.ExportName.Length > 0)
-            .Aggregate(next, (catalog, h) => catalog with { Exports = UpdateIndex(catalog.Exports, h.ExportName, volume!.Key, isAdded) });
+        return next;
     }
+
+    private VolumeCatalog IndexParent(CatalogVolume? volume, bool isAdded) => volume?.Record.Parent is { } parent
+        ? this with { Children = UpdateIndex(Children, (new VolumeKey(parent.Pool, parent.Id), parent.Snapshot), volume.Key, isAdded) }
+        : this;
+
+    private VolumeCatalog IndexHandle(VolumeKey volume, VolumeHandle handle, bool isAdded) => this with
+    {
+        Sessions = handle.Lapsed ? Sessions : UpdateIndex(Sessions, VolumeSession.Of(handle), volume, isAdded),
+        Exports = handle.ExportName.Length == 0 ? Exports : UpdateIndex(Exports, handle.ExportName, volume, isAdded),
+    };
+
+    private VolumeCatalog CountHandle(VolumeHandle handle, bool isAdded) => handle.Lapsed
+        ? this with { TombstoneCounts = Count(TombstoneCounts, handle.Entity, isAdded) }
+        : this with { HandleCounts = Count(HandleCounts, handle.Entity, isAdded) };
 }

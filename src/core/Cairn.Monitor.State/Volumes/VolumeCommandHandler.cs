@@ -68,6 +68,7 @@ internal static class VolumeCommandHandler
         command.Volumes.Count > (command.Describe is { Snapshots: true } ? 1 : MaxTargets)
             || (command.Volumes.Count == 0 && command.Heartbeat is null)
             ? $"specify between 1 and {MaxTargets} volumes"
+        : command is { Create: not null, Volumes.Count: > 2 } ? "specify the new volume and at most one parent"
         : command.Client is not { Id: > 0 } client ? "the client ID is missing"
         : new[] { client.Host, client.Process, command.Open?.Endpoint, command.BreakLock?.Host, command.Snapshot }
             .Concat(command.Open?.ExportName.Split('/', 2) ?? [])

@@ -82,7 +82,8 @@ internal static class VolumeLockHandler
     {
         editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "fence a host");
         (string path, NamespaceState state) = (editor.GetPath(volume), editor.GetLock(volume));
-        bool IsOnHost(VolumeHandle handle) => handle.Snapshot == 0 && (handle.Client.Host == host || handle.Entity == host);
+        bool IsOnHost(VolumeHandle handle) =>
+            (handle.Snapshot == 0 || handle.OwnsSnapshot) && (handle.Client.Host == host || handle.Entity == host);
 
         // If the list is full, the oldest fence is dropped and applied to all hosts through ValidFrom, so that its handles stay invalid.
         HostFence[] others = [.. volume.Record.Fences.Where(f => f.Host != host)];

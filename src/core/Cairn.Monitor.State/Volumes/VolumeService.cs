@@ -60,7 +60,7 @@ public sealed class VolumeService
         // The result may be the cached one of another command with the same ID, so it does not prove access to these targets.
         CatalogView view = new(state.Map!, state.Volumes, entity);
         IEnumerable<VolumeKey> keys = command.SnapshotCommit is not null
-            ? command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id))
+            ? command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id)).Distinct()
             : command.Volumes.Take(1).Select(t => new VolumeKey(t.Pool, reply.Id));
         result = result.Clone();
         long bytes = 0;
@@ -105,10 +105,12 @@ public sealed class VolumeService
     }
 
     /// <summary>Records a rejected heartbeat, for example after a key was revoked. The process is alive, and its I/O waits.</summary>
+    /// <remarks>A client that has been removed is not coming back, so its handles expire.</remarks>
     public void RecordRejectedHeartbeat(MonitorState state, string entity, VolumeCommand command, string reason, long nowMs)
     {
         VolumeSession session = new(entity, command.Client?.Id ?? 0);
-        if (state.Volumes.Sessions.TryGetValue(session, out var volumes))
+        if (state.Volumes.Sessions.TryGetValue(session, out var volumes)
+            && (entity == ClientCaps.Administrator || state.Map!.Auth.ContainsKey(entity)))
         {
             _sessions[session] = (nowMs, volumes.ToDictionary(static key => key, _ => reason));
         }
@@ -155,8 +157,12 @@ public sealed class VolumeService
     private static IEnumerable<VolumeDescription> LimitReply(IEnumerable<VolumeDescription> descriptions)
     {
         long bytes = 0;
+        HashSet<VolumeKey> seen = [];
         foreach (VolumeDescription description in descriptions)
         {
+            VolumeRefusedException.ThrowIf(seen.Add(new VolumeKey(description.Pool, description.Record.Id))
+                ? null
+                : $"volume '{description.Record.Name}' is specified more than once");
             VolumeRefusedException.ThrowIf(
                 bytes > MaxReplyBytes ? "the descriptions of these volumes are too large for one reply" : null, ErrorCode.LimitExceeded);
             if (bytes > 0)

@@ -15,7 +15,7 @@ namespace Cairn.Monitor.State.Volumes;
 /// </summary>
 internal static class VolumeSnapshotHandler
 {
-    /// <summary>Any reader can mark a snapshot as a diff base. The limit ensures that the schedule can still free space.</summary>
+    /// <summary>Any reader can mark a snapshot as a diff base. The limit, per client, lets the schedule still free space.</summary>
     private const int MaxDiffBases = 16;
 
     public static string Create(CatalogEditor editor, VolumeCommand command)
@@ -123,15 +123,29 @@ internal static class VolumeSnapshotHandler
     public static string MarkDiffBase(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Read, "export this volume");
-        ulong previous = command.MarkDiffBase.Previous;
-        volume = volume.GetSnapshot(previous).DiffBase ? volume.WithSnapshot(previous, static s => s.DiffBase = false) : volume;
-        ulong marked = editor.FindSnapshot(volume, command.Snapshot);
-        foreach (SnapshotRecord oldest in volume.Snapshots.Values.Where(s => s.DiffBase && s.Snapshot != marked).SkipLast(MaxDiffBases - 1))
+        bool canManage = editor.Allows(VolumeAccess.Manage, volume.Pool, volume.Record.Id);
+        bool IsMarked(SnapshotRecord snapshot) => canManage ? IsDiffBase(snapshot) : snapshot.DiffBaseClients.Contains(editor.Entity);
+        void Release(SnapshotRecord snapshot)
         {
-            volume = volume.WithSnapshot(oldest.Snapshot, static s => s.DiffBase = false);
+            string[] others = [.. snapshot.DiffBaseClients.Where(client => !canManage && client != editor.Entity)];
+            snapshot.DiffBase &= !canManage;
+            snapshot.DiffBaseClients.Clear();
+            snapshot.DiffBaseClients.AddRange(others);
         }
 
-        editor.Put(volume.WithSnapshot(marked, static s => s.DiffBase = true));
+        ulong previous = command.MarkDiffBase.Previous;
+        volume = IsMarked(volume.GetSnapshot(previous)) ? volume.WithSnapshot(previous, Release) : volume;
+        ulong marked = editor.FindSnapshot(volume, command.Snapshot);
+        foreach (SnapshotRecord old in volume.Snapshots.Values.Where(s => IsMarked(s) && s.Snapshot != marked).SkipLast(MaxDiffBases - 1))
+        {
+            volume = volume.WithSnapshot(old.Snapshot, Release);
+        }
+
+        editor.Put(volume.WithSnapshot(marked, s =>
+        {
+            s.DiffBase |= canManage;
+            s.DiffBaseClients.AddRange(canManage || IsMarked(s) ? [] : [editor.Entity]);
+        }));
         return "";
     }
 
@@ -156,8 +170,10 @@ internal static class VolumeSnapshotHandler
         return (schedule with { SnapshotIds = schedule.SnapshotIds.Add(next.Id) }).FindExpired(live.With(next));
     }
 
+    private static bool IsDiffBase(SnapshotRecord snapshot) => snapshot.DiffBase || snapshot.DiffBaseClients.Count > 0;
+
     private static bool CanExpire(CatalogEditor editor, CatalogVolume volume, ulong snapshot) =>
-        !editor.IsSnapshotNeeded(volume, snapshot) && !volume.GetSnapshot(snapshot).DiffBase
+        !editor.IsSnapshotNeeded(volume, snapshot) && !IsDiffBase(volume.GetSnapshot(snapshot))
         && !editor.Catalog.GetPendingPools(editor.Map).Any() && !editor.IsInGracePeriod(volume.Pool);
 
     private static CatalogVolume[] FindAll(CatalogEditor editor, VolumeCommand command, VolumeAccess needed) =>

@@ -107,6 +107,7 @@ internal static class MonitorHost
         clientLimiter.AllowsLargeRequests = peer =>
             RpcAuthorizer.GetDenialReason(peer, feed.State.Map, Access.Read | Access.Write) is null;
         app.Use(clientLimiter.ServeAsync);
+        app.Use(LargeReplyLimiter.ServeAsync);
         app.MapGrpcService<MonitorRpcService>();
         app.MapGrpcService<CertificateIssuer>();
         await app.RunAsync(cancellationToken);

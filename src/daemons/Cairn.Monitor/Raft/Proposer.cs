@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Threading.Channels;
+using Cairn.Maps.Commands;
 using Cairn.Messaging;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.State;
@@ -44,6 +45,9 @@ internal sealed class Proposer(
     /// <summary>A sender may have only one larger command pending, so that it cannot delay others by more than one entry.</summary>
     private const int SmallCommandBytes = 4 << 10;
 
+    /// <summary>A command with more volumes or namespaces counts as large, because the cost of applying it grows with each.</summary>
+    private const int SmallCommandTargets = 8;
+
     /// <summary>The rate at which one sender's large commands may fill the log, whether they succeed or not.</summary>
     private const double LargeCommandBytesPerSecond = 1 << 20;
 
@@ -73,7 +77,7 @@ internal sealed class Proposer(
         }
 
         Proposal proposal = new(change);
-        if (change.Command?.CalculateSize() > SmallCommandBytes)
+        if (change.Command is not null && IsLarge(change.Command))
         {
             SemaphoreSlim gate = _largeCommandGates.GetOrAdd(change.Sender.Entity, static _ => new SemaphoreSlim(1, 1));
             await gate.WaitAsync(cancellationToken);
@@ -114,6 +118,9 @@ internal sealed class Proposer(
             await ProposeAsync(batch, stop);
         }
     }
+
+    private static bool IsLarge(Command command) => command.CalculateSize() > SmallCommandBytes
+        || (command.Volume?.Volumes.Count ?? command.SnapshotCreate?.Namespaces.Count) > SmallCommandTargets;
 
     /// <summary>The gate is held until the proposal has ended, even if its sender no longer waits for it.</summary>
     private async Task EnqueueLargeAsync(Proposal proposal, SemaphoreSlim gate)

@@ -38,6 +38,8 @@ internal sealed class MonitorRpcService(
     LeaderTracker leaders,
     IHostApplicationLifetime lifetime) : MonitorService.MonitorServiceBase
 {
+    private readonly LargeReplyLimiter _replies = new();
+
     public override async Task<CommandResult> SubmitCommand(Command request, ServerCallContext context)
     {
         RpcAuthorizer.RequireNonOsd(context);
@@ -65,6 +67,8 @@ internal sealed class MonitorRpcService(
             context,
             token => commands.SubmitAsync(request, LeaderGateway.GetCaller(context), LeaderGateway.GetCallerAddress(context), token),
             (client, options) => client.SubmitCommandAsync(request, options));
+        _replies.Reserve(context.GetHttpContext(), LeaderGateway.GetCaller(context), result.CalculateSize());
+
         // Wait for the map, so that the caller's next request to this monitor sees the change.
         await feed.WaitForEpochAsync(new Epoch(result.Epoch), context.CancellationToken);
         return result;

@@ -1,0 +1,69 @@
+using Cairn.Common;
+using Grpc.Core;
+using Microsoft.AspNetCore.Http;
+
+namespace Cairn.Monitor.Service;
+
+/// <summary>Bounds the memory of the large replies that are being sent to each entity. A small request can cause one of 32 MiB.</summary>
+internal sealed class LargeReplyLimiter
+{
+    /// <summary>A page of a listing is smaller, and is not counted.</summary>
+    private const int SmallReplyBytes = 512 << 10;
+
+    private const long MaxBytesPerEntity = 16 << 20;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<EntityName, long> _bytes = [];
+
+    /// <summary>The middleware that keeps a call's reservation until its reply has been sent. gRPC only buffers a unary reply.</summary>
+    public static async Task ServeAsync(HttpContext call, RequestDelegate serve)
+    {
+        try
+        {
+            await serve(call);
+            if (call.Features.Get<Reservation>() is not null && !call.RequestAborted.IsCancellationRequested)
+            {
+                await call.Response.BodyWriter.FlushAsync();
+            }
+        }
+        finally
+        {
+            call.Features.Get<Reservation>()?.Release();
+        }
+    }
+
+    /// <summary>Reserves memory for a reply. Call it before the reply is serialized.</summary>
+    /// <exception cref="RpcException">Unavailable, so that the client retries.</exception>
+    public void Reserve(HttpContext call, EntityName entity, int bytes)
+    {
+        if (bytes <= SmallReplyBytes)
+        {
+            return;
+        }
+
+        lock (_lock)
+        {
+            if (_bytes.GetValueOrDefault(entity) >= MaxBytesPerEntity)
+            {
+                throw new RpcException(new Status(StatusCode.Unavailable, $"{entity} has too many large replies in flight; try again"));
+            }
+
+            _bytes[entity] = _bytes.GetValueOrDefault(entity) + bytes;
+        }
+
+        call.Features.Set(new Reservation(() => Release(entity, bytes)));
+    }
+
+    private void Release(EntityName entity, int bytes)
+    {
+        lock (_lock)
+        {
+            if ((_bytes[entity] -= bytes) == 0)
+            {
+                _bytes.Remove(entity);
+            }
+        }
+    }
+
+    private sealed record Reservation(Action Release);
+}

@@ -1,0 +1,136 @@
+using Cairn.Maps.Commands;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Volumes;
+using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
+
+namespace Cairn.Monitor.State.Tests.Volumes;
+
+public sealed class HostileVolumeClientTests
+{
+    private readonly CatalogWorld _world = new();
+    private readonly Caller _reader;
+
+    public HostileVolumeClientTests()
+    {
+        Ok(_world.Create("v"));
+        _reader = _world.AddClient("reader", "profile volumes-read-only pool=vms");
+    }
+
+    [Fact]
+    public void Changing_a_volume_does_not_index_its_handles_again()
+    {
+        Ok(_world.Open("v", _reader, writable: false));
+        VolumeCatalog before = _world.Catalog;
+        Ok(_world.Update("v", new VolumeUpdate { Name = "w" }));
+        Assert.Same(before.Sessions, _world.Catalog.Sessions);
+        Assert.Same(before.HandleCounts, _world.Catalog.HandleCounts);
+    }
+
+    [Fact]
+    public void A_session_and_an_export_name_stay_indexed_until_their_last_handle_is_closed()
+    {
+        Assert.All<ulong>([1, 2], number => Ok(_world.Run("v", new() { Handle = number, Open = new() { ExportName = "v" } }, _reader)));
+        VolumeTarget target = new() { Pool = Vms, Id = _world["v"].Record.Id };
+        (int, int, int) Close(ulong number)
+        {
+            Ok(_world.Run(new() { Volumes = { target }, Handle = number, Close = new() }, _reader));
+            return (_world.Catalog.Sessions.Count, _world.Catalog.Exports.Count, _world.Catalog.HandleCounts.Values.Sum());
+        }
+
+        Assert.Equal([(1, 1, 1), (0, 0, 0)], [Close(1), Close(2)]);
+    }
+
+    [Fact]
+    public void A_reply_describes_a_volume_only_once()
+    {
+        VolumeTarget byId = new() { Pool = Vms, Id = _world["v"].Record.Id };
+        ResultAssert.Is(ErrorCode.InvalidArgument, _world.Run("v", new() { Volumes = { byId }, Describe = new() }), "more than once");
+
+        VolumeCommand commit = new() { Volumes = { byId, byId }, SnapshotCommit = new() };
+        CommandResult result = new() { Status = CommandStatus.Ok, Volume = new() };
+        Assert.Single(VolumeService.Complete(_world.World.State, _reader.Entity, commit, result).Volume.Volumes);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Rejected_heartbeats_keep_a_temporary_snapshot_only_while_the_client_exists(bool isRemoved)
+    {
+        Ok(_world.Run("v", new() { SnapshotCreate = new() { ReadOnly = true } }, _reader));
+        Ok(_world.World.Command(isRemoved
+            ? new Command { AuthRemove = new() { Entity = _reader.Entity } }
+            : new Command { AuthRevoke = new() { Entity = _reader.Entity, Confirm = true } }));
+        VolumeCommand heartbeat = new() { Client = new() { Id = _reader.Id } };
+        for (int i = 0; i < 2; i++)
+        {
+            _world.Advance(25);
+            _world.Service.RecordRejectedHeartbeat(_world.World.State, _reader.Entity, heartbeat, "revoked", _world.World.NowMs);
+        }
+
+        Assert.Equal(isRemoved, _world.World.Map.Snapshots.IsEmpty);
+    }
+
+    [Fact]
+    public void Fencing_a_host_removes_its_temporary_snapshots_and_no_others()
+    {
+        Ok(_world.Run("v", new() { SnapshotCreate = new() { ReadOnly = true } }, _reader));
+        ulong other = Ok(_world.Run("v", new() { SnapshotCreate = new() { ReadOnly = true } })).Snapshot;
+        Ok(_world.Run("v", new() { BreakLock = new() { Host = _reader.Entity } }));
+        Assert.Equal([other], _world.GetSnapshotIds(_world["v"]));
+        Assert.Equal(other, Assert.Single(_world["v"].Handles).Snapshot);
+    }
+
+    [Theory]
+    [InlineData(FeatureGates.Operations, ErrorCode.LimitExceeded)]
+    [InlineData(FeatureGates.VolumeCatalog, null)]
+    public void The_namespaces_of_one_pool_do_not_block_locks_in_another(uint level, ErrorCode? expected)
+    {
+        World world = CreateCluster(level);
+        var full = world.Map.Namespaces.AddRange(Enumerable.Range(0, 50_000).Select(static i => new NamespaceId(Vms, $"{i}"))
+            .Select(static id => KeyValuePair.Create(id, new NamespaceState(id))));
+        world.State = world.State with { Map = world.Map with { Namespaces = full } };
+        ChangeResult Acquire(long pool) => world.Command(
+            TakeoverProtocol.CreateAcquireCommand(new NamespaceId(pool, "new"), world.Map.Epoch, "client.a", 1, "a", false, "", false));
+
+        ResultAssert.Is(ErrorCode.LimitExceeded, Acquire(Vms), "too many namespaces");
+        Assert.Equal(expected, Acquire(Gold).Code);
+    }
+
+    [Fact]
+    public void A_reader_releases_only_its_own_diff_base()
+    {
+        Caller backup = _world.AddClient("backup", "profile volumes-read-only pool=vms");
+        void Mark(Caller by, ulong snapshot, ulong previous) =>
+            Ok(_world.Run("v", new() { Snapshot = $"{snapshot}", MarkDiffBase = new() { Previous = previous } }, by));
+        Ok(_world.Schedule("v", "10s=1"));
+        _world.Advance(1);
+        ulong exported = _world.GetSnapshotIds(_world["v"])[^1];
+        Mark(backup, exported, 0);
+        Mark(_reader, exported, 0);
+        ulong next = Ok(_world.Snapshot("v", "next")).Snapshot;
+        Mark(_reader, next, exported);
+        Assert.All(Enumerable.Range(0, 20), i => Mark(_reader, Ok(_world.Snapshot("v", $"s{i}")).Snapshot, 0));
+        _world.Advance(30);
+        Assert.Contains(exported, _world.GetSnapshotIds(_world["v"]));
+
+        Mark(backup, next, exported);
+        _world.Advance(30);
+        Assert.DoesNotContain(exported, _world.GetSnapshotIds(_world["v"]));
+    }
+
+    [Fact]
+    public void A_volume_cannot_be_created_with_two_parents() => ResultAssert.Is(
+        ErrorCode.InvalidArgument,
+        _world.Run("new", new() { Volumes = { GetTarget("v"), GetTarget("v") }, Create = new() { Size = Size } }));
+
+    [Fact]
+    public void A_release_with_an_oversized_or_unprintable_name_is_refused()
+    {
+        (string ns, string huge) = (_world["v"].Key.Namespace.Name, new string('x', 100_000));
+        Assert.All<(string Namespace, string Entity)>([(ns, huge), (ns, "a\nb"), (ns + huge, "client.a")], names => ResultAssert.Is(
+            ErrorCode.InvalidArgument,
+            _world.World.Command(new() { NamespaceRelease = new() { Pool = Vms, Namespace = names.Namespace, Entity = names.Entity } })));
+    }
+}
