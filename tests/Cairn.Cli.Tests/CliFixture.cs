@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Cairn.Cli.Shell;
+using Cairn.Client.Tests.Fakes;
 using Cairn.Common;
 using Cairn.Hosting.Certificates;
 using Cairn.Messaging.Tests.ControlPlane;

@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Autoscaling;
 using Cairn.Monitor.State.Stats;
 

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using Cairn.Cli.Shell;
+using Cairn.Client.Tests.Fakes;
 using Cairn.Objects.Operations;
 
 namespace Cairn.Cli.Tests.Bench;

@@ -4,6 +4,7 @@ using System.Text;
 using Cairn.Admin.Files;
 using Cairn.Cli.Shell;
 using Cairn.Client;
+using Cairn.Client.Tests.Fakes;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 
