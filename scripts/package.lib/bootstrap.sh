@@ -73,6 +73,7 @@ get_option() {
 remove_osd_config() {
     local directory=/var/lib/cairn/osd/osd.$1
     systemctl disable --now "cairn-osd@$1" 2>/dev/null || true # It may never have been enabled.
+    systemctl reset-failed "cairn-osd@$1" 2>/dev/null || true
     rm -rf "/etc/systemd/system/cairn-osd@$1.service.d"
     rm -f /etc/systemd/system/*.wants/"cairn-osd@$1.service"
     [ ! -L "$directory/block" ] || rm -r "$directory" # It contains only links and the daemon's status files.
@@ -88,4 +89,15 @@ get_persistent_name() {
         if [ "$link" -ef "$1" ]; then echo "$link"; return; fi
     done
     echo "$1"
+}
+
+# Stops all daemons before the package is removed, unless that would take volumes away from their users.
+stop_for_removal() {
+    local attached
+    attached=$(grep -hs '^cairn ' /sys/block/nbd*/backend | cut -d ' ' -f 2 | xargs) || true
+    [ -z "$attached" ] ||
+        fail "cannot remove Cairn: volumes are attached to this host ($attached); unmount them and run 'cairn volume detach'"
+    [ -z "$(ss -xH src /run/cairn/nbd.sock)" ] ||
+        fail "cannot remove Cairn: clients are connected to /run/cairn/nbd.sock; stop the virtual machines that use volumes"
+    systemctl stop 'cairn-*.service' 'cairn-*.socket'
 }

@@ -171,6 +171,22 @@ public sealed class BootstrapOsdTests : IDisposable
     }
 
     [Fact]
+    public void No_OSD_is_created_unless_a_disk_is_specified()
+    {
+        Assert.Contains("--block DEVICE or --data DIR", Run().Error, StringComparison.Ordinal);
+        Assert.Equal("", ReadLog());
+    }
+
+    [Fact]
+    public void Zapping_the_default_directory_leaves_no_enabled_or_failed_unit()
+    {
+        _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_addr = 10.0.0.5:6814\n");
+        WriteStub("bin/cairn-osd", "echo wiped it; echo osd_id=7");
+        Assert.Equal((0, ""), RunScript("cairn-zap-disk", Directory.CreateDirectory(GetPath("var/lib/cairn/osd/osd.7")).FullName));
+        ErrorAssert.Mentions(ReadLog(), "disable --now cairn-osd@7", "reset-failed cairn-osd@7");
+    }
+
+    [Fact]
     public void A_path_that_is_not_a_block_device_is_rejected()
     {
         (int code, string error) = Run("--block", _data);
@@ -205,7 +221,7 @@ public sealed class BootstrapOsdTests : IDisposable
     {
         string link = Path.Combine(Directory.CreateDirectory(GetPath("var/lib/cairn/osd/osd.7")).FullName, "block");
         File.CreateSymbolicLink(link, "/dev/dead");
-        Assert.Equal((0, ""), Run());
+        Assert.Equal((0, ""), Run("--data", _data));
         Assert.Null(new FileInfo(link).LinkTarget);
     }
 
@@ -274,7 +290,7 @@ public sealed class BootstrapOsdTests : IDisposable
     public void The_address_is_required_if_it_cannot_be_detected()
     {
         WriteStub("bin/ip", "exit 1");
-        (int code, string error) = Run();
+        (int code, string error) = Run("--data", _data);
         Assert.Equal(1, code);
         Assert.Contains("specify --address", error, StringComparison.Ordinal);
     }
