@@ -15,14 +15,24 @@ prepare_host() {
     # Allow only one script per host at a time, because each rewrites the entire configuration file.
     exec 9>/etc/cairn/.lock
     flock 9
-    getent passwd cairn >/dev/null || useradd --system --home-dir /var/lib/cairn --no-create-home --shell /usr/sbin/nologin cairn
-    getent group cairn-mon >/dev/null || groupadd --system cairn-mon
-    install -d -o cairn -g cairn -m 0750 /var/lib/cairn
-    # A compromised OSD can replace these directories with links, which root must not follow.
-    mkdir -p /var/lib/cairn/mon /var/lib/cairn/osd
-    chown -h cairn:cairn-mon /var/lib/cairn/mon
-    chown -h cairn:cairn /var/lib/cairn/osd
-    as_cairn chmod 0750 /var/lib/cairn/mon /var/lib/cairn/osd
+    create_users
+}
+
+# Creates one user for OSDs and one for monitors. Also converts a host on which both ran as cairn, without disturbing running daemons.
+create_users() {
+    local user
+    for user in cairn cairn-mon; do
+        getent group $user >/dev/null || groupadd --system $user
+        getent passwd $user >/dev/null ||
+            useradd --system --gid $user --home-dir /var/lib/cairn --no-create-home --shell /usr/sbin/nologin $user
+    done
+    # If this directory belonged to the OSDs' user, a compromised OSD could replace the monitors' data.
+    mkdir -p /var/lib/cairn
+    chown root:root /var/lib/cairn
+    chmod 0755 /var/lib/cairn
+    # An existing directory keeps its owner, because a monitor may still run as cairn. systemd changes the owner at the next start.
+    [ -e /var/lib/cairn/mon ] || { mkdir -m 0750 /var/lib/cairn/mon && chown -h cairn-mon:cairn-mon /var/lib/cairn/mon; }
+    [ -e /var/lib/cairn/osd ] || { mkdir -m 0750 /var/lib/cairn/osd && chown -h cairn:cairn /var/lib/cairn/osd; }
 }
 
 # The daemons can read their configuration and their own keys, but only root can write them. All other keys are private to their owner.
@@ -62,7 +72,7 @@ set_conf_permissions() {
 
 # Runs a command as the daemons' user. Like their units, adds the group 'disk', which owns block devices.
 as_cairn() { runuser -u cairn -g cairn -G disk -- "$@"; }
-as_monitor() { runuser -u cairn -g cairn-mon -G cairn -- "$@"; }
+as_monitor() { runuser -u cairn-mon -- "$@"; }
 
 # get_option NAME OPTION: prints an option from the daemon's section of the configuration file.
 get_option() {

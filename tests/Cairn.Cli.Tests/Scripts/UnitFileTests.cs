@@ -10,6 +10,8 @@ public sealed class UnitFileTests
     public void An_OSD_is_not_in_the_group_that_can_read_the_keys_of_monitors()
     {
         Assert.Equal(["cairn-mon"], GetValues("cairn-mon@", "Group"));
+        Assert.Equal(["cairn-mon"], GetValues("cairn-mon@", "User"));
+        Assert.DoesNotContain("cairn", GetValues("cairn-osd@", "StateDirectory")); // Its owner could replace the monitors' data.
         Assert.DoesNotContain("cairn-mon", GetValues("cairn-osd@", "Group").Concat(GetValues("cairn-osd@", "SupplementaryGroups")));
         // Otherwise systemd would change the group of all data whenever the other kind of daemon starts.
         Assert.Empty(GetValues("cairn-mon@", "StateDirectory").Intersect(GetValues("cairn-osd@", "StateDirectory")));
