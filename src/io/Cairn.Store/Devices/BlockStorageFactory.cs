@@ -227,7 +227,8 @@ internal static class BlockStorageFactory
         {
             throw new StoreFormatException(
                 ErrorCode.NotEmpty,
-                $"{device.Name} is not empty: it may contain a store, a file system or a partition table; run 'cairn-zap-disk' to wipe it");
+                $"{device.Name} is not empty: it may contain a store, a file system or a partition table; to start an OSD that it "
+                + "contains, run 'cairn-bootstrap-osd --activate', or to wipe it, run 'cairn-zap-disk'");
         }
     }
 }
