@@ -219,6 +219,13 @@ groups:
         annotations:
           summary: "Some placement groups have not been scrubbed in time"
           command: "cairn health detail; cairn scrub --deep PG"
+      - alert: CairnOperationStalled
+        expr: (ceph_health_detail{name="OPERATION_STALLED"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A drain, replacement or removal of OSDs is making no progress"
+          command: "cairn operation ls"
       - alert: CairnProlongedMaintenance
         expr: (ceph_health_detail{name=~"HOST_IN_MAINTENANCE|OSD_FLAGS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1d

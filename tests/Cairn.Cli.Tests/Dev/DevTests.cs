@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Cairn.Admin;
 using Cairn.Admin.Dev;
 using Cairn.Cli.Shell;
 using Cairn.Common;
@@ -49,8 +50,8 @@ public sealed class DevTests
             ca.Issue(tls, EntityName.Client("admin"), TimeProvider.System);
         }
 
-        MonitorException e = await Assert.ThrowsAsync<MonitorException>(
-            () => new DevLauncher(TextWriter.Null, TimeProvider.System).AddOsdAsync(cluster, CancellationToken.None));
+        MonitorException e = await Assert.ThrowsAsync<AdminException>(
+            () => new DevLauncher(null, TimeProvider.System).AddOsdAsync(cluster, CancellationToken.None));
         ErrorAssert.Is(ErrorCode.MonitorUnreachable, e);
         // Otherwise a retry would add the section twice, which is invalid.
         Assert.Equal(before, await File.ReadAllTextAsync(cluster.ConfPath));

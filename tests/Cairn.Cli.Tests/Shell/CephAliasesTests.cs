@@ -17,6 +17,7 @@ public sealed partial class CephAliasesTests
     [InlineData("pg 1.2f mark_unfound_lost revert", "pg mark-unfound-lost 1.2f revert")]
     [InlineData("pg ls-by-osd osd.3 -f json-pretty", "pg dump --osd osd.3 -f json-pretty")]
     [InlineData("daemon osd.3 config get log_level", "config show osd.3 log_level")]
+    [InlineData("orch osd rm status", "operation ls")]
     [InlineData("orch osd rm 3 --replace", "osd replace 3")]
     [InlineData("rbd snap create vms/db@monday", "volume snapshot create vms/db@monday")]
     public void A_Ceph_command_is_translated_to_a_complete_Cairn_command(string typed, string expected)
@@ -38,7 +39,6 @@ public sealed partial class CephAliasesTests
     [InlineData("rbd export a/b file", "cairn volume export")]
     [InlineData("orch host rm a", "cairn host rm")]
     [InlineData("orch host maintenance enter a --force", "cairn host maintenance enter HOST --force")]
-    [InlineData("orch osd rm status", "cairn osd retire")]
     public async Task A_Ceph_command_with_a_different_meaning_is_not_run_and_prints_a_hint(string typed, string expectedHint)
     {
         StringWriter error = new();

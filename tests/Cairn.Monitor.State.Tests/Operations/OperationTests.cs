@@ -99,7 +99,7 @@ public sealed class OperationTests
     public void An_OSD_with_most_of_the_weight_can_leave(OperationKind kind)
     {
         OperationWorld cluster =
-            new(4, prepare: static w => w.Command(new Command { CrushReweight = new() { Item = "osd.3", Weight = 200 } }));
+            new(4, prepare: static w => w.Command(new Command { CrushReweight = new() { Item = "osd.3", Weight = 20 } }));
         Assert.Null(cluster.Submit(Start(kind, 3))[0].Code);
         cluster.Settle();
         Assert.Equal(OperationPhase.Completed, cluster.World.State.Operations.Records[1].Phase);

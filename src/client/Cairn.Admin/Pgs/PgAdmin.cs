@@ -21,7 +21,7 @@ public sealed class PgAdmin
     /// <summary>Lists the PGs that match all given conditions, in order.</summary>
     /// <param name="states">The names of states that a PG must all be in, such as "degraded".</param>
     /// <param name="osd">An OSD that must be in the PG's up or acting set.</param>
-    public async Task<IReadOnlyList<PgInfo>> ListAsync(
+    public async Task<IReadOnlyList<PgReport>> ListAsync(
         IEnumerable<string>? pgs = null, string? pool = null, IEnumerable<string>? states = null, string? osd = null,
         CancellationToken cancellationToken = default)
     {
@@ -36,7 +36,7 @@ public sealed class PgAdmin
             request.Pool = (await _monitors.GetMapAsync(cancellationToken)).RequirePool(pool).Id;
         }
 
-        return [.. (await _monitors.GetPgStatsAsync(request, cancellationToken)).OrderBy(static s => (s.Pool, s.Seed)).Select(PgInfo.From)];
+        return [.. (await _monitors.GetPgStatsAsync(request, cancellationToken)).OrderBy(static s => (s.Pool, s.Seed)).Select(PgReport.From)];
     }
 
     /// <summary>Computes the OSDs that a PG maps to.</summary>

@@ -78,7 +78,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<OperationInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<OptionDescription>))]
 [JsonSerializable(typeof(IReadOnlyList<OsdTreeRow>))]
-[JsonSerializable(typeof(IReadOnlyList<PgInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<PgReport>))]
 [JsonSerializable(typeof(IReadOnlyList<PoolInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<SnapshotView>))]
 [JsonSerializable(typeof(IReadOnlyList<StoredFile>))]

@@ -56,12 +56,9 @@ internal sealed class MonitorDaemon(
     public async Task InitializeAsync(CancellationToken cancellationToken)
     {
         MonitorDiskWatchdog.CheckDisk(settings);
-        ClusterClock clock = new(feed, time);
-        _clock = clock;
-        RaftNode node = await CreateRaftNodeAsync(cancellationToken);
-        _node = node;
-        LeaderGateway gateway = new(node, identity, settings, members, time);
-        _gateway = gateway;
+        ClusterClock clock = _clock = new(feed, time);
+        RaftNode node = _node = await CreateRaftNodeAsync(cancellationToken);
+        LeaderGateway gateway = _gateway = new(node, identity, settings, members, time);
         FeatureLevelNegotiator featureLevels = new(node, gateway, members, settings, feed, time);
         MapHistoryGuard historyGuard = new(node, feed, identity, settingsProvider, time, _logger);
         Proposer proposer = CreateProposer(node, featureLevels, historyGuard, clock);

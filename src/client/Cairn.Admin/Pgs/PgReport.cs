@@ -8,7 +8,7 @@ namespace Cairn.Admin.Pgs;
 /// <param name="State">The state for display, such as "active+clean". Programs use <see cref="States"/>.</param>
 /// <param name="Version">The version of its last update.</param>
 /// <param name="BlockedBy">The OSDs that peering is waiting for.</param>
-public sealed record PgInfo(
+public sealed record PgReport(
     string Pgid, string State, ulong Objects, ulong Bytes, ulong Degraded, ulong Misplaced, ulong Unfound, string Version,
     uint ReportedEpoch, int[] Up, int UpPrimary, int[] Acting, int ActingPrimary, uint LastEpochClean, ulong LogEntries, ulong ScrubErrors,
     long LastScrubUnixMs, long LastDeepScrubUnixMs, int[] BlockedBy, ulong RecoveredBytes)
@@ -17,7 +17,7 @@ public sealed record PgInfo(
     [JsonIgnore]
     public PgStates States => PgStateNames.Parse(State);
 
-    internal static PgInfo From(PgStat s) => new(
+    internal static PgReport From(PgStat s) => new(
         $"{new PgId(s.Pool, s.Seed)}", s.State.Length > 0 ? s.State : "unknown", s.Objects, s.Bytes, s.ObjectsDegraded, s.ObjectsMisplaced,
         s.ObjectsUnfound, $"{s.LastUpdateEpoch}'{s.LastUpdateVersion}", s.ReportedEpoch, [.. s.Up], s.UpPrimary, [.. s.Acting],
         s.ActingPrimary, s.LastEpochClean, s.LogEntries, s.ScrubErrors, s.LastScrubUnixMs, s.LastDeepScrubUnixMs, [.. s.BlockedBy],
