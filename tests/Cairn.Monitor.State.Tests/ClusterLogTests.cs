@@ -13,6 +13,7 @@ public sealed class ClusterLogTests
     private const long MinuteMs = 60_000;
 
     private readonly World _world = World.WithOsds(3);
+    private readonly HealthLogPolicy _policy = new();
 
     private IEnumerable<ClusterRecord> Health => _world.State.Log.Find(new RecordFilter { Kind = RecordKind.Health });
 
@@ -113,6 +114,64 @@ public sealed class ClusterLogTests
     }
 
     [Fact]
+    public void Omitted_episodes_leave_a_marked_gap_and_no_false_start_time()
+    {
+        for (int i = 0; i < 20; i++)
+        {
+            PollHealth(i % 2 == 0 ? "PG_DEGRADED" : null, afterMs: 5000);
+        }
+
+        PollHealth(null, afterMs: 20 * MinuteMs);
+        Assert.Equal((HealthSeverity.HealthOk, 7u), (Health.Last().Health.Severity, Health.Last().Health.OmittedEpisodes));
+
+        // A short episode is omitted, but a long one is logged with its true start, and so is its end.
+        PollHealth("PG_DEGRADED", afterMs: 5000);
+        PollHealth(null, afterMs: 5000);
+        PollHealth("PG_DEGRADED", afterMs: 5000);
+        PollHealth("PG_DEGRADED", afterMs: MinuteMs, ageMs: MinuteMs);
+        Assert.Equal((_world.NowMs - MinuteMs, 1u), (Health.Last().Health.SinceUnixMs, Health.Last().Health.OmittedEpisodes));
+        PollHealth(null, afterMs: 5000);
+        HealthReport first = new() { IsProvisional = true, Checks = { new HealthCheck { Code = "PG_DEGRADED" } } };
+        new HealthHistory().SetStartTimes(first, _world.NowMs + 5000, _world.State.Log);
+        Assert.Equal(_world.NowMs + 5000, first.Checks[0].SinceUnixMs);
+    }
+
+    [Fact]
+    public void Every_change_of_an_OSD_is_logged_and_other_records_do_not_displace_it()
+    {
+        for (ulong i = 0; i < 50; i++)
+        {
+            _world.MarkDown(1);
+            _world.Reboot(1, incarnation: 2 + i);
+        }
+
+        _world.Command(new Command { OsdDown = new OsdDown { Osds = { 2 } } });
+        _world.Apply(new Change { OsdMarkOut = new OsdMarkOut { Osd = 2, DownAt = _world.Osd(2).DownAt.Value, Reason = "down for 5m" } });
+        for (int i = 0; i < 1000; i++)
+        {
+            _world.Apply(CreateHealthChange($"CODE_{i % 20}", HealthSeverity.HealthOk));
+        }
+
+        Assert.Equal(102, _world.State.Log.Find(new RecordFilter { Kind = RecordKind.Osd, Text = "osd.1" }).Count);
+        Assert.Equal(
+            ["Up host2 first start", "In host2 first start", "Down host2 by an administrator", "Out host2 down for 5m"],
+            _world.State.Log.Find(new RecordFilter { Kind = RecordKind.Osd, Text = "host2" })
+                .Select(static r => $"{r.Osd.Change} {r.Osd.Host} {r.Osd.Reason}"));
+    }
+
+    [Fact]
+    public void A_search_for_an_OSD_finds_its_number_but_no_other_OSD()
+    {
+        World world = World.WithOsds(11);
+        world.Command(new Command { OsdOut = new OsdOut { Osds = { 10 } } });
+        world.Command(new Command { OsdOut = new OsdOut { Osds = { 2, 1 } } });
+        world.Command(new Command { OsdReweight = new OsdReweight { Osd = 2, Weight = 1 } });
+        Assert.Equal(
+            ["osd new (osd.1)", "Up", "In", "osd out 2 1", "Out"],
+            world.State.Log.Find(new RecordFilter { Text = "osd.1" }).Select(static r => r.Command?.CommandLine ?? $"{r.Osd.Change}"));
+    }
+
+    [Fact]
     public void After_all_monitors_restart_a_check_gets_its_start_time_from_the_log()
     {
         PollHealth("OSD_DOWN");
@@ -132,14 +191,14 @@ public sealed class ClusterLogTests
         _world.Command(new Command { OsdIn = new OsdIn { Osds = { 2 } } });
 
         Assert.Equal(["osd out 2", "osd in 2"], Find(new RecordFilter { SinceUnixMs = before + 1 }));
-        Assert.Equal(["osd in 2"], Find(new RecordFilter { SinceUnixMs = before + 1, Last = 1 }));
+        Assert.Equal(["osd in 2"], Find(new RecordFilter { SinceUnixMs = before + 1, Last = 1, Kind = RecordKind.Command }));
         Assert.Equal(["OSD_DOWN"], Find(new RecordFilter { UntilUnixMs = before + 1, Kind = RecordKind.Health }));
         Assert.Equal(["osd out 2"], Find(new RecordFilter { Text = "OUT 2", Sender = "client.admin" }));
         Assert.Empty(Find(new RecordFilter { Sender = "client.other" }));
-        Assert.Equal(["osd in 2"], Find(new RecordFilter { After = _world.State.Log.Newest - 1 }));
+        Assert.Equal(["osd in 2"], Find(new RecordFilter { After = _world.State.Log.Newest - 2 }));
 
         string[] Find(RecordFilter filter) =>
-            [.. _world.State.Log.Find(filter).Select(static r => r.Health?.Code ?? r.Command.CommandLine)];
+            [.. _world.State.Log.Find(filter).Where(static r => r.Osd is null).Select(static r => r.Health?.Code ?? r.Command.CommandLine)];
     }
 
     [Fact]
@@ -157,16 +216,17 @@ public sealed class ClusterLogTests
 
     /// <summary>Polls health as the leader does every few seconds.</summary>
     private void PollHealth(
-        string? code, HealthSeverity severity = HealthSeverity.HealthWarn, bool isProvisional = false, long afterMs = 0)
+        string? code, HealthSeverity severity = HealthSeverity.HealthWarn, bool isProvisional = false, long afterMs = 0, long ageMs = 0)
     {
         _world.NowMs += afterMs;
+        long since = _world.NowMs - ageMs;
         HealthReport report = new() { IsProvisional = isProvisional };
         if (code is not null)
         {
-            report.Checks.Add(new HealthCheck { Code = code, Severity = severity, Summary = $"{code} is so", SinceUnixMs = _world.NowMs });
+            report.Checks.Add(new HealthCheck { Code = code, Severity = severity, Summary = $"{code} is so", SinceUnixMs = since });
         }
 
-        HealthUpdate update = new() { Changes = { HealthLogPolicy.GetChangesToLog(_world.State.Log, report, _world.NowMs) } };
+        HealthUpdate update = new() { Changes = { _policy.GetChangesToLog(_world.State.Log, report, _world.NowMs) } };
         if (update.Changes.Count > 0)
         {
             _world.Apply(new Change { HealthUpdate = update });

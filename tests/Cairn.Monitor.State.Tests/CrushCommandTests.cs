@@ -116,6 +116,7 @@ public sealed class CrushCommandTests
         _world.MarkDown(2);
         _world.Reboot(2);
         Assert.Single(_world.Events, static e => e.Message == "osd.2 moved from host=new to host=host2 to match its crush_location");
+        Assert.Single(_world.State.Log.GetRecords(), static r => r.Osd is { Osd: 2, Change: Maps.Records.OsdChange.Moved });
         _world.MarkDown(2);
         _world.Reboot(2, incarnation: 3);
         Assert.Single(_world.Events, static e => e.Message.StartsWith("osd.2 moved", StringComparison.Ordinal));

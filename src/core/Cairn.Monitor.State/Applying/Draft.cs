@@ -124,8 +124,10 @@ internal sealed class Draft
     /// <summary>Stores a namespace's state, or removes it from the map if the state is empty.</summary>
     public void SetNamespace(NamespaceState state) => Map = Map.WithNamespace(state, NextEpoch);
 
-    /// <summary>Records why an OSD went up, down, in or out. The reason appears in the change's event.</summary>
+    /// <summary>Records why an OSD went up, down, in or out. The reason appears in the change's event and in the cluster log.</summary>
     public void SetChangeReason(OsdId osd, string reason) => _reasons[osd] = reason;
+
+    public string? GetChangeReason(OsdId osd) => _reasons.GetValueOrDefault(osd);
 
     public string FormatChangeReason(OsdId osd) => _reasons.TryGetValue(osd, out string? reason) && reason.Length > 0 ? $": {reason}" : "";
 }

@@ -114,6 +114,7 @@ internal static class EntryApplier
             ClusterLogRecorder.RecordCommand(draft, entry.Changes[index], results[index]);
         }
 
+        ClusterLogRecorder.RecordOsdChanges(draft, map, next);
         MonitorState after = state with
         {
             Map = next,

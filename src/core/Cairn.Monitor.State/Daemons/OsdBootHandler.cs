@@ -2,11 +2,13 @@ using System.Collections.Immutable;
 using Cairn.Crush;
 using Cairn.Crush.Editing;
 using Cairn.Maps;
+using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Daemons;
@@ -106,10 +108,12 @@ internal static class OsdBootHandler
             Disk = draft.FeatureLevel >= FeatureGates.Administration ? boot.Disk : null,
             FeatureLevel = draft.FeatureLevel >= FeatureGates.LinearHistory ? boot.FeatureLevel : 0,
         });
+        draft.SetChangeReason(
+            osd, state.New ? "first start" : record.Incarnation == boot.Incarnation ? "the daemon is still running" : "the daemon started");
         UpdateLocation(draft, osd, boot);
     }
 
-    // An invalid location must not make data unavailable. The OSD comes up at its current location, and an event reports the problem.
+    // An invalid location must not make data unavailable. The OSD comes up at its current location, and the log reports the problem.
     private static void UpdateLocation(Draft draft, OsdId osd, OsdBooted boot)
     {
         if (boot.Location.Count == 0)
@@ -137,12 +141,15 @@ internal static class OsdBootHandler
             // An administrator may have moved the OSD manually. Without this event, its data would move back with no explanation.
             if (before.Length > 0 && draft.Map.Crush.Tree.GetLocation(osd.Value)[0] is var after && after != before[0])
             {
-                AddEvent(draft, osd, HealthSeverity.HealthOk, $"{osd} moved from {before[0]} to {after} to match its crush_location");
+                string move = $"from {before[0]} to {after} to match its crush_location";
+                AddEvent(draft, osd, HealthSeverity.HealthOk, $"{osd} moved {move}");
+                ClusterLogRecorder.RecordOsdChange(draft, osd, OsdChange.Moved, move);
             }
         }
         catch (CrushException exception)
         {
             AddEvent(draft, osd, HealthSeverity.HealthWarn, $"cannot place {osd} at its crush_location: {exception.Message}");
+            ClusterLogRecorder.RecordOsdChange(draft, osd, OsdChange.NotPlaced, $"invalid crush_location: {exception.Message}");
         }
     }
 

@@ -5,15 +5,18 @@ using Cairn.Maps.Stats;
 namespace Cairn.Monitor.State.Records;
 
 /// <summary>
-/// The cluster log, which records who ran which command and when the health changed. It is part of the replicated state, so all monitors
-/// have the same log, including one that has just joined.
+/// The cluster log, which records who ran which command and when OSDs and the health changed. It is part of the replicated state, so all
+/// monitors have the same log, including one that has just joined.
 /// </summary>
 /// <remarks>
 /// The log is bounded, and the oldest records of the most frequent kind are dropped first. Ten thousand volumes that are attached each
-/// night must not displace the record of who removed an OSD last month.
+/// night must not displace the record of who removed an OSD last month. The records of OSD state changes are displaced only by newer
+/// ones, once they take up half of the log.
 /// </remarks>
 public sealed record ClusterLog
 {
+    private const string OsdTopic = "osd";
+
     public static ClusterLog Empty { get; } = new();
 
     /// <summary>The number of the newest record ever added, even if it has been trimmed.</summary>
@@ -63,6 +66,11 @@ public sealed record ClusterLog
             }
         }
 
+        while (log.Topics.GetValueOrDefault(OsdTopic)?.Bytes > maxBytes / 2)
+        {
+            log = log.WithoutOldest(OsdTopic);
+        }
+
         while (log.Bytes > maxBytes && log.FindLargestTopic() is { } largest)
         {
             log = log.WithoutOldest(largest);
@@ -74,7 +82,8 @@ public sealed record ClusterLog
     internal static ClusterLog Restore(IEnumerable<ClusterRecord> records, ulong newest) =>
         records.Aggregate(Empty, static (log, record) => log.Add(record)) with { Newest = newest };
 
-    private static string GetTopic(ClusterRecord record) => record.Health?.Code ?? $"command {record.Command?.Action}";
+    private static string GetTopic(ClusterRecord record) =>
+        record.Osd is not null ? OsdTopic : record.Health?.Code ?? $"command {record.Command?.Action}";
 
     private ClusterLog Add(ClusterRecord record)
     {
@@ -98,5 +107,6 @@ public sealed record ClusterLog
     }
 
     private string? FindLargestTopic() =>
-        Topics.Where(static t => t.Value.CanTrim).OrderByDescending(static t => t.Value.Bytes).Select(static t => t.Key).FirstOrDefault();
+        Topics.Where(static t => t.Key != OsdTopic && t.Value.CanTrim)
+            .OrderByDescending(static t => t.Value.Bytes).Select(static t => t.Key).FirstOrDefault();
 }

@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
 using Cairn.Monitor.State.Applying;
@@ -22,13 +23,16 @@ internal static class ClusterLogRecorder
             return;
         }
 
+        string created = change.Command.OsdCreate is not null && draft.FeatureLevel >= FeatureGates.Administration
+            ? $" (osd.{result.Osd})"
+            : "";
         Add(draft, new ClusterRecord
         {
             Command = new CommandRecord
             {
                 Entity = Truncate(sender.Entity),
                 Address = Truncate(sender.Address),
-                CommandLine = Truncate(sender.CommandLine),
+                CommandLine = Truncate(sender.CommandLine + created),
                 Epoch = result.Epoch,
                 Action = (uint)change.Command.ActionCase,
             },
@@ -54,6 +58,42 @@ internal static class ClusterLogRecorder
         });
     }
 
+    /// <summary>Logs each OSD that went up, down, in or out. It compares the two maps, so that no change is missed.</summary>
+    public static void RecordOsdChanges(Draft draft, OsdMap before, OsdMap after)
+    {
+        for (int i = 0; before.Osds != after.Osds && i < Math.Max(before.Osds.Length, after.Osds.Length); i++)
+        {
+            OsdId osd = new(i);
+            (OsdState? old, OsdState? now) = (before.GetOsd(osd), after.GetOsd(osd));
+            string GetReason() => draft.GetChangeReason(osd)
+                ?? (now is null ? "removed" : now.Destroyed ? "destroyed" : "by an administrator");
+            if (old is { Up: true } != now is { Up: true })
+            {
+                RecordOsdChange(draft, osd, now is { Up: true } ? OsdChange.Up : OsdChange.Down, GetReason());
+            }
+
+            if (old is { In: true } != now is { In: true })
+            {
+                RecordOsdChange(draft, osd, now is { In: true } ? OsdChange.In : OsdChange.Out, GetReason());
+            }
+        }
+    }
+
+    public static void RecordOsdChange(Draft draft, OsdId osd, OsdChange change, string reason)
+    {
+        if (draft.FeatureLevel >= FeatureGates.Administration)
+        {
+            string host = FindHost(draft.Map, osd) ?? FindHost(draft.PreviousMap, osd) ?? "";
+            Add(draft, new ClusterRecord
+            {
+                Osd = new OsdChangeRecord
+                {
+                    Osd = osd.Value, Change = change, Host = Truncate(host), Reason = Truncate(reason), Epoch = draft.NextEpoch.Value,
+                },
+            });
+        }
+    }
+
     public static ChangeResult RecordHealth(Draft draft, HealthUpdate update)
     {
         if (draft.FeatureLevel < FeatureGates.ClusterLog)
@@ -71,6 +111,9 @@ internal static class ClusterLogRecorder
 
         return ChangeResult.Ok();
     }
+
+    private static string? FindHost(OsdMap map, OsdId osd) =>
+        map.Crush.Tree.GetLocation(osd.Value).OrderBy(static l => l.Type != "host").Select(static l => l.Name).FirstOrDefault();
 
     private static void Add(Draft draft, ClusterRecord record)
     {

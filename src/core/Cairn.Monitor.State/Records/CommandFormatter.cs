@@ -2,6 +2,7 @@ using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
 using Cairn.Monitor.State.Namespaces;
 using Action = Cairn.Maps.Commands.Command.ActionOneofCase;
 
@@ -13,7 +14,7 @@ namespace Cairn.Monitor.State.Records;
 /// </summary>
 public static class CommandFormatter
 {
-    private const int MaxListed = 10;
+    private const int MaxListed = 64; // The OSDs of a large host.
 
     /// <param name="map">The map, which is used to show pools by name.</param>
     public static string Format(Command command, OsdMap? map) => ClusterLogRecorder.Truncate(FormatUntruncated(command, map));
@@ -93,7 +94,9 @@ public static class CommandFormatter
             $"snapshot rm {FormatNamespace(map, command.SnapshotRemove.Namespace)} {FormatList(command.SnapshotRemove.Snapshots)}",
         Action.SnapshotScheduleSet =>
             $"snapshot schedule set {FormatNamespace(map, command.SnapshotScheduleSet.Namespace)} "
-                + $"({command.SnapshotScheduleSet.Rules.Count} retention rule(s))",
+                + (command.SnapshotScheduleSet.Rules.Count == 0
+                    ? "none"
+                    : FormatList(command.SnapshotScheduleSet.Rules.Select(SnapshotScheduleCodec.FromWire))),
         Action.SnapshotDetach =>
             $"snapshot schedule detach {FormatNamespace(map, command.SnapshotDetach.Namespace)} {command.SnapshotDetach.Snapshot}",
         Action.Volume => "volume (no target)", // VolumeCommandFormatter formats every valid one.

@@ -8,31 +8,45 @@ namespace Cairn.Monitor.State.Records;
 /// Determines which health changes to log by comparing the current health with the cluster log. No check that is still raised is missed
 /// after a leader change, and none is logged twice.
 /// </summary>
-public static class HealthLogPolicy
+/// <remarks>
+/// Of a flapping check, only whole short episodes are omitted, and the next record counts them. The end of a logged episode is always
+/// logged, so the log never shows a cleared check as raised, which would give its next episode a false start time after a leader change.
+/// Every monitor passes in the leader's reports, so that the count survives a leader change.
+/// </remarks>
+public sealed class HealthLogPolicy
 {
     /// <summary>A check that changes this many times within an hour is considered flapping until it has been stable for an hour.</summary>
     private const int FlapThreshold = 6;
 
     private const long PeriodMs = 3_600_000;
 
-    /// <summary>
-    /// The minimum interval between log records of a flapping check. A thousand such records are no more informative than ten.
-    /// </summary>
-    private const long FlapLogIntervalMs = 600_000;
+    /// <summary>The minimum interval between the logged short episodes of a flapping check.</summary>
+    private const long FlapLogIntervalMs = 1_200_000;
+
+    /// <summary>An episode that lasts this long is always logged.</summary>
+    private const long LongEpisodeMs = 60_000;
+
+    private readonly SortedDictionary<string, UnloggedEpisodes> _unlogged = new(StringComparer.Ordinal);
 
     /// <param name="nowMs">The current cluster time.</param>
-    public static ImmutableArray<HealthRecord> GetChangesToLog(ClusterLog log, HealthReport report, long nowMs)
+    public ImmutableArray<HealthRecord> GetChangesToLog(ClusterLog log, HealthReport report, long nowMs)
     {
-        var logged = log.RaisedChecks.ToImmutableSortedDictionary(static h => h.Code, static h => h, StringComparer.Ordinal);
         var checks = report.Checks.ToImmutableSortedDictionary(static c => c.Code, static c => c, StringComparer.Ordinal);
+        string[] codes = [.. log.RaisedChecks.Select(static h => h.Code).Union(checks.Keys).Union(_unlogged.Keys)];
         var changes = ImmutableArray.CreateBuilder<HealthRecord>();
-        foreach (string code in logged.Keys.Union(checks.Keys, StringComparer.Ordinal).Order(StringComparer.Ordinal))
+        foreach (string code in codes.Order(StringComparer.Ordinal))
         {
-            HealthRecord? change = GetChangeToLog(logged.GetValueOrDefault(code), checks.GetValueOrDefault(code), report.IsProvisional);
-            IReadOnlyList<ClusterRecord> last = log.GetLatestHealthRecords(code, FlapThreshold);
-            bool isFlapping = last.Any(r => nowMs - r.ClockMs < PeriodMs)
-                && (last[^1].Health.IsFlapping || (last.Count == FlapThreshold && nowMs - last[0].ClockMs < PeriodMs));
-            if (change is not null && !(isFlapping && nowMs - last[^1].ClockMs < FlapLogIntervalMs))
+            IReadOnlyList<ClusterRecord> recent = log.GetLatestHealthRecords(code, FlapThreshold);
+            ClusterRecord? last = recent.Count > 0 ? recent[^1] : null;
+            bool isFlapping = nowMs - last?.ClockMs < PeriodMs
+                && (last!.Health.IsFlapping || (recent.Count == FlapThreshold && nowMs - recent[0].ClockMs < PeriodMs));
+            bool isLimited = isFlapping && nowMs - last!.ClockMs < FlapLogIntervalMs;
+            HealthCheck? check = checks.GetValueOrDefault(code);
+            UnloggedEpisodes? unlogged = TrackEpisodes(code, last, check, nowMs);
+            HealthRecord? change = last?.Health is { Severity: not HealthSeverity.HealthOk } raised
+                ? GetChangeOfRaisedCheck(raised, check, report.IsProvisional, isLimited)
+                : GetChangeOfClearedCheck(unlogged, check, report.IsProvisional, isLimited, nowMs);
+            if (change is not null)
             {
                 change.IsFlapping = isFlapping;
                 changes.Add(change);
@@ -42,23 +56,65 @@ public static class HealthLogPolicy
         return changes.ToImmutable();
     }
 
-    /// <returns>The record to log, or null if the log is up to date or a new leader does not have enough reports yet.</returns>
-    private static HealthRecord? GetChangeToLog(HealthRecord? logged, HealthCheck? check, bool isProvisional)
+    private static HealthRecord? GetChangeOfRaisedCheck(HealthRecord logged, HealthCheck? check, bool isProvisional, bool isLimited)
     {
-        if (check is null)
-        {
-            return isProvisional
-                ? null
-                : new HealthRecord
-                {
-                    Code = logged!.Code, Severity = HealthSeverity.HealthOk, Summary = logged.Summary, SinceUnixMs = logged.SinceUnixMs,
-                };
-        }
-
         // If a check cleared and was raised again between two polls, its start time shows that. The time is trusted only once the leader
         // has received all reports.
-        return logged is not null && logged.Severity == check.Severity && (isProvisional || logged.SinceUnixMs >= check.SinceUnixMs)
-            ? null
-            : new HealthRecord { Code = check.Code, Severity = check.Severity, Summary = check.Summary, SinceUnixMs = check.SinceUnixMs };
+        if (!isProvisional && (check is null || check.SinceUnixMs > logged.SinceUnixMs))
+        {
+            return check is not null && !isLimited ? CreateRecord(check) : new HealthRecord
+            {
+                Code = logged.Code, Severity = HealthSeverity.HealthOk, Summary = logged.Summary, SinceUnixMs = logged.SinceUnixMs,
+            };
+        }
+
+        return check is null || check.Severity == logged.Severity || isLimited ? null : CreateRecord(check);
     }
+
+    private static HealthRecord? GetChangeOfClearedCheck(
+        UnloggedEpisodes? unlogged, HealthCheck? check, bool isProvisional, bool isLimited, long nowMs)
+    {
+        if (unlogged is null || (check is null ? isLimited || isProvisional : isLimited && nowMs - unlogged.LastSeenFromMs < LongEpisodeMs))
+        {
+            return null;
+        }
+
+        HealthRecord record = CreateRecord(check ?? unlogged.Last);
+        record.Severity = check?.Severity ?? HealthSeverity.HealthOk;
+        record.OmittedEpisodes = check is null ? unlogged.Count : unlogged.Count - 1;
+        record.OmittedSinceUnixMs = record.OmittedEpisodes > 0 ? unlogged.FirstSinceUnixMs : 0;
+        return record;
+    }
+
+    private static HealthRecord CreateRecord(HealthCheck check) =>
+        new() { Code = check.Code, Severity = check.Severity, Summary = check.Summary, SinceUnixMs = check.SinceUnixMs };
+
+    /// <returns>The episodes that began after the check's last record, including the current one, or null if there are none.</returns>
+    private UnloggedEpisodes? TrackEpisodes(string code, ClusterRecord? last, HealthCheck? check, long nowMs)
+    {
+        ulong number = last?.Number ?? 0;
+        if (_unlogged.TryGetValue(code, out UnloggedEpisodes? unlogged) && unlogged.AfterRecord != number)
+        {
+            _unlogged.Remove(code);
+            unlogged = null;
+        }
+
+        if (check is not null && check.SinceUnixMs != unlogged?.Last.SinceUnixMs)
+        {
+            _unlogged[code] = unlogged =
+                new UnloggedEpisodes(number, (unlogged?.Count ?? 0) + 1, unlogged?.FirstSinceUnixMs ?? check.SinceUnixMs, check, nowMs);
+        }
+
+        // A follower may receive a report that is older than the record that cleared the check.
+        if (unlogged is { Count: 1 } && check is null && unlogged.FirstSinceUnixMs == last?.Health.SinceUnixMs)
+        {
+            _unlogged.Remove(code);
+            return null;
+        }
+
+        return unlogged;
+    }
+
+    /// <param name="LastSeenFromMs">The cluster time at which the latest episode was first seen.</param>
+    private sealed record UnloggedEpisodes(ulong AfterRecord, uint Count, long FirstSinceUnixMs, HealthCheck Last, long LastSeenFromMs);
 }

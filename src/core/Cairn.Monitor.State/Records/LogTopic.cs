@@ -4,7 +4,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Records;
 
-/// <summary>The records of one kind of command or of one health check, oldest first. There is at least one.</summary>
+/// <summary>The records of one kind of command, of one health check, or of the OSDs, oldest first. There is at least one.</summary>
 internal sealed record LogTopic(ImmutableList<ClusterRecord> Records, long Bytes)
 {
     public static LogTopic Empty { get; } = new([], 0);

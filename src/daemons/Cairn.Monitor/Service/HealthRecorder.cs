@@ -8,14 +8,16 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Records health changes in the cluster log. Runs on the leader.</summary>
+/// <summary>Records health changes in the cluster log. Only the leader proposes them.</summary>
 internal sealed class HealthRecorder(Proposer proposer, StateFeed feed, ClusterClock clock)
 {
-    public async Task RecordAsync(HealthReport report, CancellationToken cancellationToken)
+    private readonly HealthLogPolicy _policy = new();
+
+    public async Task RecordAsync(HealthReport report, bool isLeader, CancellationToken cancellationToken)
     {
         MonitorState state = feed.State;
-        HealthUpdate update = new() { Changes = { HealthLogPolicy.GetChangesToLog(state.Log, report, clock.NowMs) } };
-        if (state.ActiveFeatureLevel >= FeatureGates.ClusterLog && update.Changes.Count > 0)
+        HealthUpdate update = new() { Changes = { _policy.GetChangesToLog(state.Log, report, clock.NowMs) } };
+        if (isLeader && state.ActiveFeatureLevel >= FeatureGates.ClusterLog && update.Changes.Count > 0)
         {
             await proposer.ProposeAsync(new Change { HealthUpdate = update }, cancellationToken);
         }

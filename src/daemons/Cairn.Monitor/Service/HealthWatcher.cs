@@ -77,10 +77,7 @@ internal sealed class HealthWatcher(
         }
 
         _hasPolled = true;
-        if (isLeader)
-        {
-            await recorder.RecordAsync(report, stop);
-        }
+        await recorder.RecordAsync(report, isLeader, stop);
     }
 
     private void PublishChange(HealthChange change, bool isWatched, bool isLeader)
