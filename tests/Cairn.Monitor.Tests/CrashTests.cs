@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Records;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State.Wire;
@@ -26,8 +27,14 @@ public sealed class CrashTests
             quorum.StartAll();
             string leader = await quorum.WaitForLeaderAsync();
             await quorum.WaitUntilListeningAsync(leader);
-            GetConfigReply config = await quorum.GetClient(leader).GetConfigAsync(new GetConfigRequest());
-            HashSet<string> present = [.. config.Options.Select(o => o.Section)];
+            await quorum.GetClient(leader).GetConfigAsync(new GetConfigRequest()); // The leader has then applied its entire log.
+            using AsyncServerStreamingCall<ClusterRecord> log = quorum.GetClient(leader).ReadLog(new RecordFilter { Text = "config set" });
+            HashSet<string> present = [];
+            await foreach (ClusterRecord record in log.ResponseStream.ReadAllAsync())
+            {
+                present.Add(record.Command.CommandLine.Split(' ')[^1]);
+            }
+
             Assert.Subset(present, acknowledged.ToHashSet());
         }
     }
@@ -201,15 +208,15 @@ public sealed class CrashTests
         {
             for (int i = 0; !stop.IsCancellationRequested; i++)
             {
-                string section = $"mon.r{round}w{writer}i{i}";
+                string value = $"host=r{round}w{writer}i{i}";
                 try
                 {
                     CommandResult result = await quorum.GetClient(quorum.Names[writer % 3]).SubmitCommandAsync(
                         TestQuorum.WithId(
-                            new Command { ConfigSet = new ConfigSet { Section = section, Name = "log_level", Value = "debug" } }),
+                            new Command { ConfigSet = new ConfigSet { Section = "osd", Name = "crush_location", Value = value } }),
                         cancellationToken: stop.Token);
                     Assert.Equal(CommandStatus.Ok, result.Status);
-                    acknowledged.Add(section);
+                    acknowledged.Add(value);
                 }
                 catch (RpcException)
                 {

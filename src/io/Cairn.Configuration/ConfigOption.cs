@@ -1,3 +1,5 @@
+using Cairn.Common;
+
 namespace Cairn.Configuration;
 
 /// <summary>The definition of an option: its type, range, default and description. Shown by <c>cairn config help</c>.</summary>
@@ -27,6 +29,9 @@ public sealed record ConfigOption(string Name, OptionKind Kind, string? Default,
     /// Whether the option cannot be set in the central configuration, because a wrong value could disconnect daemons or disable encryption.
     /// </summary>
     public bool IsLocal { get; init; }
+
+    /// <summary>The only type of entity that reads the option, or null if several do.</summary>
+    public EntityType? UsedBy { get; init; }
 
     /// <summary>Whether the option is allowed only in the section of a single daemon, such as <c>[mon.a]</c>.</summary>
     public bool PerDaemon { get; init; }

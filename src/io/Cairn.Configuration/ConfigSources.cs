@@ -132,13 +132,13 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
     /// <returns>Null for an option of another program. A near miss of a known name is treated as a typo instead.</returns>
     private ConfigOption? Validate(string name, string value, string where)
     {
-        if (catalog.Find(name) is null && catalog.HasIgnoredPrefix(name) && FormatSuggestion(name) is "")
+        if (catalog.Find(name) is null && catalog.HasIgnoredPrefix(name) && catalog.FormatSuggestion(name) is "")
         {
             return null;
         }
 
         ConfigOption option = catalog.Find(name)
-            ?? throw new ConfigException(ErrorCode.OptionUnknown, $"{where}: unknown option '{name}'{FormatSuggestion(name)}");
+            ?? throw new ConfigException(ErrorCode.OptionUnknown, $"{where}: unknown option '{name}'{catalog.FormatSuggestion(name)}");
         try
         {
             string expanded = ExpandMetavariables(value, path, entity);
@@ -149,30 +149,5 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         {
             throw new ConfigException(ErrorCode.OptionInvalid, $"{where}: invalid value '{value}' for option '{name}': {e.Message}", e);
         }
-    }
-
-    private string FormatSuggestion(string name)
-    {
-        string? closest = catalog.All.Select(o => o.Name).FirstOrDefault(o => GetEditDistance(o, name) <= 2);
-        return closest is null ? "" : $" (did you mean '{closest}'?)";
-    }
-
-    /// <summary>Computes the Levenshtein edit distance.</summary>
-    private static int GetEditDistance(string a, string b)
-    {
-        int[] row = [.. Enumerable.Range(0, b.Length + 1)];
-        for (int i = 1; i <= a.Length; i++)
-        {
-            int diagonal = row[0];
-            row[0] = i;
-            for (int j = 1; j <= b.Length; j++)
-            {
-                int up = row[j];
-                row[j] = Math.Min(Math.Min(up, row[j - 1]) + 1, diagonal + (a[i - 1] == b[j - 1] ? 0 : 1));
-                diagonal = up;
-            }
-        }
-
-        return row[b.Length];
     }
 }

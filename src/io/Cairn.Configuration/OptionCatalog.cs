@@ -26,5 +26,31 @@ public sealed partial class OptionCatalog(IEnumerable<ConfigOption> options, par
         var normalized => normalized,
     };
 
+    /// <summary>Returns " (did you mean 'NAME'?)" for the nearest option, or an empty string if none is close.</summary>
+    public string FormatSuggestion(string name, int maxEdits = 2) =>
+        All.Where(o => Math.Abs(o.Name.Length - name.Length) <= maxEdits).MinBy(o => GetEditDistance(o.Name, name)) is { } nearest
+        && GetEditDistance(nearest.Name, name) <= maxEdits
+            ? $" (did you mean '{nearest.Name}'?)"
+            : "";
+
     internal bool HasIgnoredPrefix(string name) => foreignPrefixes.Any(p => name.StartsWith(p, StringComparison.Ordinal));
+
+    /// <summary>Computes the Levenshtein edit distance.</summary>
+    private static int GetEditDistance(string a, string b)
+    {
+        int[] row = [.. Enumerable.Range(0, b.Length + 1)];
+        for (int i = 1; i <= a.Length; i++)
+        {
+            int diagonal = row[0];
+            row[0] = i;
+            for (int j = 1; j <= b.Length; j++)
+            {
+                int up = row[j];
+                row[j] = Math.Min(Math.Min(up, row[j - 1]) + 1, diagonal + (a[i - 1] == b[j - 1] ? 0 : 1));
+                diagonal = up;
+            }
+        }
+
+        return row[b.Length];
+    }
 }

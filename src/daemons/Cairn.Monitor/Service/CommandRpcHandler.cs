@@ -36,7 +36,9 @@ internal sealed class CommandRpcHandler(
     /// <param name="address">The sender's address, or empty if it is unknown.</param>
     public async Task<CommandResult> SubmitAsync(Command command, EntityName caller, string address, CancellationToken cancellationToken)
     {
-        if (command.ConfigSet is { } set && ValidateOption(set) is { } error)
+        // The first leader creates the cluster immediately. An earlier caller waits for that.
+        await feed.WaitForEpochAsync(new Epoch(1), cancellationToken);
+        if (command.ConfigSet is { } set && ValidateOption(set, feed.State.Map!) is { } error)
         {
             return ChangeResult.Invalid(error.Code, error.Message).ToWire();
         }
@@ -44,8 +46,6 @@ internal sealed class CommandRpcHandler(
         ResolveStoredNames(command);
         RecordCaller(command, caller);
 
-        // The first leader creates the cluster immediately. An earlier caller waits for that.
-        await feed.WaitForEpochAsync(new Epoch(1), cancellationToken);
         command = new Command(command) { Id = GetScopedId(feed.State, caller, command.Id) };
         Sender sender = new() { Entity = caller.ToString(), Address = address };
         if (command.Volume is not null)
@@ -117,7 +117,7 @@ internal sealed class CommandRpcHandler(
         (await status.GetHealthAsync(detail: false, cancellationToken)).Checks.Any(c => c.Code == HealthCodes.Normalize(code));
 
     // Validates an option before it enters the log. The state machine cannot do that, because the option table belongs to the daemons.
-    private static (ErrorCode Code, string Message)? ValidateOption(ConfigSet set)
+    private static (ErrorCode Code, string Message)? ValidateOption(ConfigSet set, OsdMap map)
     {
         if (set.Section.Split('.')[0] == "client")
         {
@@ -135,7 +135,7 @@ internal sealed class CommandRpcHandler(
 
         if (KnownOptions.Find(set.Name) is not { } option)
         {
-            return (ErrorCode.OptionUnknown, $"unknown option '{set.Name}'");
+            return (ErrorCode.OptionUnknown, $"unknown option '{set.Name}'{KnownOptions.Catalog.FormatSuggestion(set.Name, maxEdits: 5)}");
         }
 
         if (option.RequiresRestart && option.Name.StartsWith("mon_", StringComparison.Ordinal))
@@ -165,7 +165,7 @@ internal sealed class CommandRpcHandler(
         try
         {
             OptionValueParser.Validate(option, set.Value);
-            return null;
+            return KnownOptions.ValidateSection(option, set.Section, map);
         }
         catch (FormatException e)
         {

@@ -1,5 +1,8 @@
 using System.Collections.Frozen;
+using System.Globalization;
+using Cairn.Common;
 using Cairn.Configuration;
+using Cairn.Maps;
 
 namespace Cairn.Hosting.Options;
 
@@ -31,13 +34,37 @@ public static partial class KnownOptions
         "osd_addr", "osd_admin_addr", "ms_max_connections", "ms_max_control_connections", "ms_connect_timeout",
     ];
 
-    public static OptionCatalog Catalog { get; } = new(OptionCatalog.DefineCommonOptions().Concat(DefineMonitorOptions()).Concat(
-        DefineOsdOptions()).Concat(OptionCatalog.DefineClientOptions())
+    public static OptionCatalog Catalog { get; } = new(OptionCatalog.DefineCommonOptions()
+        .Concat(DefineMonitorOptions().Select(static o => o with { UsedBy = EntityType.Monitor }))
+        .Concat(DefineOsdOptions().Select(static o => o with { UsedBy = EntityType.Osd }))
+        .Concat(OptionCatalog.DefineClientOptions().Select(static o => o with { UsedBy = EntityType.Client }))
         .Select(static o => o with { RequiresRestart = RestartOptions.Contains(o.Name), IsLocal = LocalOptions.Contains(o.Name) }));
 
     public static IEnumerable<ConfigOption> All => Catalog.All;
 
     public static ConfigOption? Find(string name) => Catalog.Find(name);
+
+    /// <summary>Checks that a known option would have an effect in a section of the central configuration.</summary>
+    /// <param name="section">"global", "mon", "osd", or the name of a daemon.</param>
+    /// <returns>The reason why it would not, or null.</returns>
+    public static (ErrorCode Code, string Message)? ValidateSection(ConfigOption option, string section, OsdMap map)
+    {
+        string? reader = option.UsedBy is { } type ? new EntityName(type, "").TypeName : null;
+        if (reader is not null && section.Split('.')[0] is var sectionType && sectionType != reader
+            && (sectionType != "global" || option.UsedBy == EntityType.Client))
+        {
+            return (ErrorCode.OptionMisplaced, $"{option.Name} has no effect in section '{section}'; " + (option.UsedBy == EntityType.Client
+                ? "set it in the [client] section of the configuration file on the client's host"
+                : $"set it in section '{reader}'"));
+        }
+
+        return !EntityName.TryParse(section, out EntityName daemon) ? null
+            : daemon.IsOsd && map.GetOsd(new OsdId(int.Parse(daemon.Id, CultureInfo.InvariantCulture))) is null
+                ? (ErrorCode.OsdNotFound, $"{daemon} does not exist; 'cairn osd tree' lists the OSDs")
+            : !daemon.IsOsd && map.Monitors is { Version: > 0 } all && (all.FindMember(daemon.Id) ?? all.FindJoining(daemon.Id)) is null
+                ? (ErrorCode.MonitorNotFound, $"{daemon} does not exist; 'cairn mon stat' lists the monitors")
+            : null;
+    }
 
     /// <summary>Loads a configuration and validates it against all options, including those of the daemons.</summary>
     /// <inheritdoc cref="CairnConfig.Load"/>
