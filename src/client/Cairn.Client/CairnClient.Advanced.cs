@@ -21,7 +21,8 @@ public sealed partial class CairnClient
     /// <param name="id">See <see cref="PoolContext.PoolId"/>.</param>
     /// <returns>The context for the pool's default namespace.</returns>
     /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
-    public PoolContext OpenPool(long id) => LatestMap is { } map && map.Pools.GetValueOrDefault(id) is { } pool
+    public PoolContext OpenPool(long id) => _isDisposed ? throw new ObjectDisposedException(nameof(CairnClient))
+        : LatestMap is { } map && map.Pools.GetValueOrDefault(id) is { } pool
         ? new PoolContext(_objecter, new PoolHandle(map, pool), "", this)
         : throw new PoolNotFoundException($"pool {id} no longer exists");
 

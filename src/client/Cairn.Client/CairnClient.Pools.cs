@@ -21,6 +21,7 @@ public sealed partial class CairnClient
         string name, int? copies = null, int? pgNum = null, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(copies ?? 1, nameof(copies));
         PoolCreate create = new() { Name = name, Size = copies ?? 0, PgNum = (uint)ObjectOperation.RequireNonNegative(pgNum ?? 0) };
         await ExecuteCommandAsync(new Command { PoolCreate = create }, cancellationToken).NoContext();
         return await OpenPoolAsync(name, cancellationToken).NoContext();
@@ -45,6 +46,7 @@ public sealed partial class CairnClient
     /// <returns>The usage last reported by the OSDs, which may be a few seconds old.</returns>
     public async Task<ClusterUsage> GetUsageAsync(CancellationToken cancellationToken = default)
     {
+        ObjectDisposedException.ThrowIf(_isDisposed, this);
         DfReply df = await AwaitMonitorCallAsync(
             Monitors.CallAsync(static (monitor, call) => monitor.DfAsync(new DfRequest(), call), cancellationToken)).NoContext();
         return new ClusterUsage(

@@ -24,6 +24,7 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
     private readonly ClientMetrics? _metrics;
     private readonly Lock _lock = new();
     private bool _isSubscribed;
+    private bool _isHistoryVerified;
     private bool _isDisposed;
 
     /// <summary>Creates a client that connects on first use.</summary>
@@ -107,7 +108,9 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
     /// No monitor responded within <see cref="CairnClientOptions.ConnectTimeout"/>, or the monitors rejected the client.
     /// </exception>
     public Task ConnectAsync(CancellationToken cancellationToken = default) =>
-        _objecter.Map is null ? WaitForFirstMapAsync(cancellationToken) : Task.CompletedTask;
+        _isDisposed ? Task.FromException(new ObjectDisposedException(nameof(CairnClient)))
+        : _objecter.Map is null ? WaitForFirstMapAsync(cancellationToken)
+        : Task.CompletedTask;
 
     /// <summary>
     /// Opens a pool by name. A pool that was just created is found too, because the client refreshes its map before it fails.
@@ -121,6 +124,19 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
     {
         ArgumentNullException.ThrowIfNull(name);
         await ConnectAsync(cancellationToken).NoContext();
+        if (!_isHistoryVerified)
+        {
+            try
+            {
+                await Monitors.VerifyHistoryAsync(cancellationToken).NoContext();
+                _isHistoryVerified = true;
+            }
+            catch (MonitorException e)
+            {
+                throw MonitorErrorTranslator.Translate(e);
+            }
+        }
+
         OsdMap map = Map;
         if (map.FindPool(name) is null)
         {
@@ -158,10 +174,12 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
         _objecter.WaitForMapAsync(epoch, cancellationToken);
 
     /// <inheritdoc cref="IMonitorCommandClient.RefreshAsync"/>
-    internal async Task RefreshAsync(CancellationToken cancellationToken) =>
-        await WaitForMapAsync(
-            await AwaitMonitorCallAsync(Monitors.GetLatestEpochAsync(cancellationToken)).NoContext(), cancellationToken)
-            .NoContext();
+    internal async Task RefreshAsync(CancellationToken cancellationToken)
+    {
+        ObjectDisposedException.ThrowIf(_isDisposed, this);
+        Epoch latest = await AwaitMonitorCallAsync(Monitors.GetLatestEpochAsync(cancellationToken)).NoContext();
+        await WaitForMapAsync(latest, cancellationToken).NoContext();
+    }
 
     Task IMonitorCommandClient.RefreshAsync(CancellationToken cancellationToken) => RefreshAsync(cancellationToken);
 

@@ -34,7 +34,12 @@ public static class QuorumProbe
             known.Select(static k => k.Address).Except(probed.Select(static m => m.Address)).Select(HostPort.Parse)).ConfigureAwait(false);
         // The name of an unreachable monitor is taken from the other monitors' replies.
         return new QuorumProbeResult(
-            [.. known.Select(k => probed.Concat(others).First(m => m.Address == k.Address) with { Name = k.Name })]);
+        [
+            .. known.Select(k => probed.Concat(others).First(m => m.Address == k.Address) with
+            {
+                Name = k.Name, OtherAddress = probed.FirstOrDefault(m => m.Name == k.Name && m.Address != k.Address)?.Address,
+            }),
+        ]);
 
         Task<MonitorProbeResult[]> ProbeAllAsync(IEnumerable<HostPort> all) =>
             Task.WhenAll(all.Select(m => ProbeAsync(m, identity, timeout, identity.Time.GetDeadline(timeout), cancellationToken)));
@@ -83,6 +88,9 @@ public sealed record MonitorProbeResult(string Address)
     /// <summary>The reason why the monitor is unreachable, or an empty string if the probe timed out.</summary>
     public string Problem { get; init; } = "";
 
+    /// <summary>Another address at which this monitor answered, or null.</summary>
+    public string? OtherAddress { get; init; }
+
     /// <summary>All monitors known to this monitor.</summary>
     internal IReadOnlyList<(string Address, string Name)> KnownMonitors { get; init; } = [];
 
@@ -92,6 +100,9 @@ public sealed record MonitorProbeResult(string Address)
 /// <summary>The results of probing all monitors.</summary>
 public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitors)
 {
+    public const string ChangedAddressesAdvice =
+        "if the monitors' addresses have changed, see \"Change the addresses of all hosts\" in operations.md";
+
     /// <summary>
     /// Explains why there is no quorum, such as "no quorum: mon.a is running; no response from mon.b (10.0.0.2:3300, Connection refused)".
     /// </summary>
@@ -112,8 +123,20 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
                 + "correct and that it has the cluster's ca.crt. If the CA has been rotated, rejoin with a token from 'cairn auth token'";
         }
 
-        string reachableText = reachable.Length == 0 ? ""
-            : $"{string.Join(", ", reachable.AsEnumerable())} {(reachable.Length == 1 ? "is running" : "are running")}; ";
+        if (unreachable.FirstOrDefault(static m => m.OtherAddress is not null) is { } moved)
+        {
+            return $"no quorum: {moved} is running at {moved.OtherAddress}, but the monitor map lists it at {moved.Address}; "
+                + ChangedAddressesAdvice;
+        }
+
+        if (reachable.Length == 0)
+        {
+            // The addresses may be outdated, so nothing is known about the quorum.
+            return $"none of the monitors in mon_host answers: {string.Join(", ", unreachable.Select(FormatUnreachableMonitor))}; "
+                + "start them, or update mon_host in the configuration file if they were replaced or moved";
+        }
+
+        string reachableText = $"{string.Join(", ", reachable.AsEnumerable())} {(reachable.Length == 1 ? "is running" : "are running")}; ";
         if (unreachable.Length == 0)
         {
             return $"no quorum: {reachableText}there is no leader because an election is in progress or the monitors cannot reach "

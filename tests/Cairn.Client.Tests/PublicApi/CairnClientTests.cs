@@ -25,6 +25,26 @@ public sealed class CairnClientTests
     }
 
     [Fact]
+    public async Task A_disposed_client_opens_no_pool()
+    {
+        await using ClientFixture world = new();
+        CairnClient client = await CairnClient.ConnectAsync(world.Options);
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => client.CreatePoolAsync("empty", copies: 0));
+        await client.DisposeAsync();
+        await Assert.ThrowsAsync<ObjectDisposedException>(() => client.OpenPoolAsync("data"));
+        await Assert.ThrowsAsync<ObjectDisposedException>(() => client.OpenPoolAsync("other"));
+    }
+
+    [Fact]
+    public async Task A_new_client_fails_at_once_if_the_monitors_have_lost_history()
+    {
+        await using ClientFixture world = new();
+        world.Monitor.HistoryLoss = "rolled back";
+        await using CairnClient client = new(world.Options);
+        ErrorAssert.Is(ErrorCode.HistoryDiverged, await Assert.ThrowsAnyAsync<CairnException>(() => client.OpenPoolAsync("data")));
+    }
+
+    [Fact]
     public void Invalid_options_throw_a_CairnException_that_names_the_problem()
     {
         CairnException none = Assert.Throws<CairnException>(

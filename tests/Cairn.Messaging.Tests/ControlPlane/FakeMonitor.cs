@@ -181,6 +181,7 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     private ProbeReply CreateProbeReply((OsdMap? Map, bool IsMajority) confirmed) => new()
     {
         Epoch = Map?.Epoch.Value ?? 0,
+        HasLeader = true,
         HistoryLoss = HistoryLoss,
         LatestConfirmedMap = confirmed.Map.ToWire(),
         HistoryConfirmed = confirmed.IsMajority,

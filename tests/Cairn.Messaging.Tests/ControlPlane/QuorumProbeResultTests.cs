@@ -23,9 +23,12 @@ public sealed class QuorumProbeResultTests
             "no quorum: mon.a is running; no response from mon.b (10.0.0.2:3300, Connection refused), mon.c (10.0.0.3:3300); "
             + "start one of them",
             new QuorumProbeResult([A, B, C]).GetNoQuorumReason());
-        Assert.Equal(
-            "no quorum: no response from 10.0.0.2:3300 (Connection refused); start it",
-            new QuorumProbeResult([B with { Name = "" }]).GetNoQuorumReason());
+        Assert.StartsWith(
+            "none of the monitors in mon_host answers: 10.0.0.2:3300 (Connection refused); start them, or update mon_host",
+            new QuorumProbeResult([B with { Name = "" }]).GetNoQuorumReason(), StringComparison.Ordinal);
+        Assert.EndsWith(
+            QuorumProbeResult.ChangedAddressesAdvice,
+            new QuorumProbeResult([B with { OtherAddress = "10.9.0.2:3300" }, C]).GetNoQuorumReason(), StringComparison.Ordinal);
         Assert.StartsWith(
             "no quorum: mon.a, mon.a are running; there is no leader", new QuorumProbeResult([A, A]).GetNoQuorumReason(),
             StringComparison.Ordinal);

@@ -26,4 +26,8 @@ public interface IMonitorSession : IAsyncDisposable
     /// <inheritdoc cref="MonitorSession.CallAsync"/>
     Task<T> CallAsync<T>(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken);
+
+    /// <summary>Checks that the monitors are not known to have lost map history. OSDs ignore clients that use their maps.</summary>
+    /// <exception cref="MonitorException">The leader reports such a loss.</exception>
+    Task VerifyHistoryAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 }

@@ -31,6 +31,7 @@ public sealed class MonitorSession : IMonitorSession
     private static readonly TimeSpan MaxBackoff = TimeSpan.FromSeconds(1);
 
     private readonly MonitorSelector _ring;
+    private readonly MonitorAddressCache? _addressCache;
     private readonly EntityIdentity _identity;
     private readonly CertificateRenewer _renewer;
     private readonly Guid _fsid;
@@ -38,16 +39,19 @@ public sealed class MonitorSession : IMonitorSession
     private readonly ILogger _logger;
     private readonly CancellationTokenSource _stopping = new();
     private readonly LogThrottle _divergenceLogThrottle = new();
-    private volatile bool _hasResponse;
     private volatile bool _hasTriedRenewal;
+    private volatile MonitorSelector.Monitor? _lastResponder;
     private long? _keyReadMs;
     private Task _subscription = Task.CompletedTask;
     private Task _renewals = Task.CompletedTask;
 
     public MonitorSession(CairnConfig config, EntityIdentity identity, ILogger logger)
-        : this(config.MonitorHosts, identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), logger)
+        : this(MonitorAddressCache.For(config), config, identity, logger)
     {
     }
+
+    private MonitorSession(MonitorAddressCache cache, CairnConfig config, EntityIdentity identity, ILogger logger)
+        : this(cache.GetAddresses(), identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), logger) => _addressCache = cache;
 
     /// <param name="callTimeout">The timeout for one call, including retries on other monitors (<c>rados_mon_op_timeout</c>).</param>
     public MonitorSession(IReadOnlyList<HostPort> monitors, EntityIdentity identity, Guid fsid, TimeSpan callTimeout, ILogger logger)
@@ -165,8 +169,19 @@ public sealed class MonitorSession : IMonitorSession
             : new Epoch(stat.Epoch);
     }
 
+    public async Task VerifyHistoryAsync(CancellationToken cancellationToken)
+    {
+        // Clients also work without a quorum, and then do not wait for a leader.
+        if (await TryProbeAsync(confirm: false, cancellationToken).ConfigureAwait(false) is { HasLeader: true }
+            && await ProbeLeaderAsync(cancellationToken).ConfigureAwait(false) is { HistoryLoss: { Length: > 0 } lost })
+        {
+            throw new MonitorException(StatusCode.FailedPrecondition, lost) { Code = ErrorCode.HistoryDiverged };
+        }
+    }
+
     public async ValueTask DisposeAsync()
     {
+        await RememberMonitorsAsync().ConfigureAwait(false);
         await _stopping.CancelAsync().ConfigureAwait(false);
         await _subscription.ConfigureAwait(false);
         await _renewals.ConfigureAwait(false);
@@ -175,6 +190,25 @@ public sealed class MonitorSession : IMonitorSession
 
     /// <summary>Sends subsequent calls and subscriptions to another monitor, because the current one has nothing usable.</summary>
     public void SwitchMonitor() => _ring.SwitchToNextMonitor(_ring.Current);
+
+    /// <summary>Asks for the current monitors, unless the session receives them with its maps.</summary>
+    private async Task RememberMonitorsAsync()
+    {
+        if (_addressCache is { IsEnabled: true } && _subscription.IsCompleted && _lastResponder is { } monitor
+            && !_stopping.IsCancellationRequested)
+        {
+            try
+            {
+                ProbeReply reply =
+                    await monitor.Client.ProbeAsync(new ProbeRequest(), deadline: Time.GetDeadline(HedgeDelay)).ConfigureAwait(false);
+                _addressCache.Save(reply.HasLeader ? MonitorMap.FromWire(reply.Monitors) : MonitorMap.None);
+            }
+            catch (RpcException)
+            {
+                // The next session tries again.
+            }
+        }
+    }
 
     private Task<(MonitorSelector.Monitor Monitor, AsyncServerStreamingCall<T> Stream)> OpenStreamAsync<T>(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken) =>
@@ -287,6 +321,7 @@ public sealed class MonitorSession : IMonitorSession
     private void UpdateMonitorsAndTrustedCas(OsdMap? map)
     {
         _ring.Update(map?.Monitors ?? MonitorMap.None);
+        _addressCache?.Save(map?.Monitors ?? MonitorMap.None);
         if (map is not null && MaintainsIdentity)
         {
             _identity.ApplyMap(map);
@@ -360,13 +395,15 @@ public sealed class MonitorSession : IMonitorSession
             : null;
 
     /// <returns>What the leader knows about its map history, or null if there is no leader.</returns>
-    private async Task<ProbeReply?> ProbeLeaderAsync(CancellationToken cancellationToken)
+    private Task<ProbeReply?> ProbeLeaderAsync(CancellationToken cancellationToken) => TryProbeAsync(confirm: true, cancellationToken);
+
+    private async Task<ProbeReply?> TryProbeAsync(bool confirm, CancellationToken cancellationToken)
     {
         using TimeoutSource timeout = new(LeaderTimeout, Time, cancellationToken);
         try
         {
             return await CallAsync(
-                static (client, options) => client.ProbeAsync(new ProbeRequest { Confirm = true }, options),
+                (client, options) => client.ProbeAsync(new ProbeRequest { Confirm = confirm }, options),
                 timeout.Token).ConfigureAwait(false);
         }
         catch (Exception e) when (e is MonitorException or OperationCanceledException)
@@ -406,7 +443,7 @@ public sealed class MonitorSession : IMonitorSession
                 try
                 {
                     T result = await started.Answer.ConfigureAwait(false);
-                    _hasResponse = true;
+                    _lastResponder = ended;
                     _ring.RecordSuccess(ended);
                     return result;
                 }
@@ -457,7 +494,7 @@ public sealed class MonitorSession : IMonitorSession
     private async Task<MonitorSelector.Monitor?> WaitForFirstCompletedAsync<T>(
         Dictionary<MonitorSelector.Monitor, (IDisposable, Task<T> Answer)> pendingCalls)
     {
-        using CancellationTokenSource timer = new(_hasResponse ? HedgeDelay : InitialHedgeDelay, Time);
+        using CancellationTokenSource timer = new(_lastResponder is not null ? HedgeDelay : InitialHedgeDelay, Time);
         Task timeout = Task.Delay(Timeout.InfiniteTimeSpan, Time, timer.Token);
         await Task.WhenAny([timeout, .. pendingCalls.Values.Select(static a => a.Answer)]).ConfigureAwait(false);
         await timer.CancelAsync().ConfigureAwait(false);
