@@ -277,6 +277,24 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void An_OSD_with_an_invalid_location_is_a_lasting_warning()
+    {
+        World world = World.WithOsds(3);
+        world.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(3)) } });
+        world.Apply(new Wire.Change { OsdBooted = World.CreateBoot(3, host: "default") });
+        Assert.Equal(["OSD_NOT_IN_CRUSH_MAP"], Codes(Evaluate(world)));
+        Assert.Single(world.State.Log.GetRecords(), static r => r.Osd is { Osd: 3, Change: Maps.Records.OsdChange.NotPlaced });
+    }
+
+    [Fact]
+    public void A_monitor_that_refuses_a_rolled_back_leader_is_named()
+    {
+        Dictionary<string, MonitorStat> stats = new() { ["c"] = new MonitorStat { DivergedEpoch = 54 } };
+        HealthReport report = HealthEvaluator.Evaluate(Input(CreateHealthyCluster(), quorum: ["a", "b"]) with { MonitorStats = stats });
+        Assert.Contains("mon.c has the newest data", Assert.Single(report.Checks).Detail[0], StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_down_OSD_that_is_out_is_not_reported()
     {
         World world = CreateHealthyCluster();

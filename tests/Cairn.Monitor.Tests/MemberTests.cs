@@ -1,4 +1,12 @@
+using Cairn.Hosting.Options;
+using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Monitors;
+using Cairn.Messaging.Wire;
+using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Hosting;
+using Cairn.Monitor.Membership;
+using Cairn.Monitor.State;
 
 namespace Cairn.Monitor.Tests;
 
@@ -55,10 +63,71 @@ public sealed class MemberTests
         string old = Path.Combine(quorum.Directory, "old.conf");
         File.WriteAllText(old, File.ReadAllText(quorum.ConfPath)
             .Replace($"mon_addr = {quorum.GetMember("a").Address}", "mon_addr = 127.0.0.1:1", StringComparison.Ordinal)
-            .Replace($"mon_addr = {quorum.GetMember("b").Address}", "mon_addr = 127.0.0.1:1", StringComparison.Ordinal)
+            .Replace($"mon_addr = {quorum.GetMember("b").Address}", "mon_addr = 127.0.0.1:2", StringComparison.Ordinal)
             .Replace("[global]", $"[global]\nmon_host = {quorum.GetMember("b").Address}", StringComparison.Ordinal));
         quorum.Start("c", old);
         await quorum.WaitForMembersAsync("a", "b", "c");
+    }
+
+    [Fact]
+    public async Task The_monitors_regain_their_quorum_after_all_addresses_have_changed()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(2);
+        Assert.Equal(0, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Osd);
+        quorum.Names.ToList().ForEach(quorum.Kill);
+        string host = quorum.ChangeAddress();
+        quorum.Start("a");
+        await quorum.GetProcess("a").WaitForLogAsync("Change the addresses of all hosts").WaitAsync(Hang.Limit);
+        quorum.Kill("a");
+
+        Assert.Equal(1, await SetAsync("a", $"b={host}")); // The list contradicts the file.
+        Assert.All(await Task.WhenAll(quorum.Names.Select(n => SetAsync(n, $"a={host},b={host}"))), static code => Assert.Equal(0, code));
+        quorum.StartAll();
+        Assert.Equal(1, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Osd);
+        OsdMap map = await quorum.WaitForMapAsync("a");
+        while (map.Monitors.Version == 1)
+        {
+            map = await quorum.WaitForMapAsync("a", atLeast: map.Epoch.Value + 1);
+        }
+
+        Assert.All(map.Monitors.Members, m => Assert.Equal(quorum.GetMember(m.Name).RaftAddress.ToString(), m.RaftAddress));
+
+        async Task<int> SetAsync(string name, string hosts)
+        {
+            using MonitorProcess set = MonitorProcess.Start("set-addresses", "--id", name, "--conf", quorum.ConfPath, hosts);
+            return await set.WaitForExitAsync(Hang.Limit);
+        }
+    }
+
+    [Fact]
+    public void A_joining_monitor_that_has_fetched_the_state_learns_that_its_join_was_canceled()
+    {
+        using TestQuorum quorum = TestQuorum.Create(2);
+        MonitorSettings settings = MonitorSettings.From(KnownOptions.LoadConfig(quorum.ConfPath, "mon.b"));
+        MonitorMap canceled = MonitorMap.Create([settings.Members[0].ToEntry()]), joining = canceled.WithJoining(settings.Self.ToEntry());
+        StateFeed feed = new();
+        feed.Publish(new MonitorState
+        {
+            Map = new OsdMap { Fsid = quorum.Fsid, Epoch = new Epoch(5), Crush = Crush.CrushMap.CreateDefault(), Monitors = joining },
+        });
+        MonitorMembership members = new(settings, feed);
+        members.UpdateFromProbe(new ProbeReply { Epoch = 4, Monitors = canceled.ToWire() }); // From before the join.
+        Assert.Single(members.Newest.Joining);
+        members.UpdateFromProbe(new ProbeReply { Epoch = 6, Monitors = canceled.ToWire() });
+        members.UpdateFromProbe(new ProbeReply { Epoch = 5, Monitors = joining.ToWire() });
+        Assert.Empty(members.Newest.Joining);
+    }
+
+    [Fact]
+    public async Task A_new_cluster_refuses_two_monitors_with_one_address()
+    {
+        using TestQuorum quorum = TestQuorum.Create(2);
+        File.WriteAllText(quorum.ConfPath, File.ReadAllText(quorum.ConfPath)
+            .Replace($"{quorum.GetMember("b").Address}", $"{quorum.GetMember("a").Address}", StringComparison.Ordinal));
+        await quorum.MkfsAsync("a", "--new-cluster");
+        quorum.Start("a");
+        Assert.Equal(1, await quorum.GetProcess("a").WaitForExitAsync(Hang.Limit));
+        ErrorAssert.Printed(ErrorCode.OptionInvalid, quorum.GetProcess("a").Errors, "mon.a and mon.b");
     }
 
     [Fact]

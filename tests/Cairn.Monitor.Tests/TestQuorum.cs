@@ -37,7 +37,7 @@ internal sealed class TestQuorum : IDisposable
 
     public IReadOnlyList<string> Names { get; private set; } = [];
 
-    private string Address { get; } = LoopbackAddress.Reserve();
+    private string Address { get; set; } = LoopbackAddress.Reserve();
 
     public static TestQuorum Create(int count, string options = "")
     {
@@ -108,6 +108,18 @@ internal sealed class TestQuorum : IDisposable
             quorum.Dispose(); // Otherwise its processes would run forever.
             throw;
         }
+    }
+
+    /// <summary>Moves all monitors to another IP address in the configuration file, and returns that address.</summary>
+    public string ChangeAddress()
+    {
+        string old = Address;
+        Address = LoopbackAddress.Reserve();
+        File.WriteAllText(ConfPath, File.ReadAllText(ConfPath).Replace($"{old}:", $"{Address}:", StringComparison.Ordinal));
+        using Lock.Scope locked = _channelsGate.EnterScope();
+        _channels.Values.ToList().ForEach(static c => c.Dispose());
+        _channels.Clear();
+        return Address;
     }
 
     public void StartAll()

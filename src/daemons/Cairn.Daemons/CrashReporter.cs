@@ -48,9 +48,9 @@ public sealed class CrashReporter : IDisposable
         {
             if (CrashMarker.FindCrashedProcessStartTime(dataDirectory) is { } started)
             {
-                string since = started.UtcDateTime.ToString("s", CultureInfo.InvariantCulture);
+                string since = Timestamp.Format(started.ToUniversalTime());
                 reporter.Write(
-                    $"the process that started at {since}Z exited unexpectedly; possible causes include a signal, an out-of-memory kill, "
+                    $"the process that started at {since} exited unexpectedly; possible causes include a signal, an out-of-memory kill, "
                     + "or a disk I/O timeout",
                     "",
                     []);

@@ -105,7 +105,8 @@ internal static partial class MonitorLog
 
     [LoggerMessage(2035, LogLevel.Warning,
         "resetting this monitor because the OSDs' maps match the history of the leader, mon.{Leader}; "
-        + "the old state was moved to {BackupPath} and can be deleted")]
+        + "the old state was moved to {BackupPath}. Keep it if the other hosts were restored from snapshots or backups, "
+        + "because it then contains changes that they have lost")]
     public static partial void StateReset(ILogger logger, string leader, string backupPath);
 
     [LoggerMessage(2033, LogLevel.Information, "fetched the cluster state at entry {Index} from mon.{Leader}; waiting to join the quorum")]

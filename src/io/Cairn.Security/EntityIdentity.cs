@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
@@ -281,10 +280,8 @@ public sealed class EntityIdentity : IDisposable
         DateTime now = time.GetUtcNow().UtcDateTime;
         DateTime from = new[] { certificate.NotBefore, authority.NotBefore }.Max().ToUniversalTime();
         DateTime to = new[] { certificate.NotAfter, authority.NotAfter }.Min().ToUniversalTime();
-        string times = string.Create(
-            CultureInfo.InvariantCulture,
-            $"the certificate is valid from {from:yyyy-MM-dd HH:mm} to {to:yyyy-MM-dd HH:mm} UTC, "
-            + $"but this host's clock shows {now:yyyy-MM-dd HH:mm}");
+        string times = $"the certificate is valid from {Timestamp.Format(from)} to {Timestamp.Format(to)}, "
+            + $"but this host's clock shows {Timestamp.Format(now)}";
         return now < from
             ? $"{times}; the clock is probably wrong (check it with 'timedatectl')"
             : $"{times}; if the clock is correct (check with 'timedatectl'), the certificate has expired; "

@@ -1,4 +1,4 @@
-using System.Globalization;
+using Cairn.Common;
 using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
 
@@ -25,9 +25,9 @@ internal static class CrashHealth
 
     private static string FormatCrashDetail(CrashReport report)
     {
-        string at = DateTimeOffset.FromUnixTimeMilliseconds(report.UnixMs).ToString("s", CultureInfo.InvariantCulture);
+        string at = Timestamp.FormatUtc(report.UnixMs);
         string count = report.CrashCount > 1 ? $" ({report.CrashCount} times)" : "";
-        return $"{report.Daemon} crashed at {at}Z{count}: {report.Reason}. Run 'cairn crash info {report.Id}' for details, "
+        return $"{report.Daemon} crashed at {at}{count}: {report.Reason}. Run 'cairn crash info {report.Id}' for details, "
             + $"and 'cairn crash archive {report.Id}' to clear this warning";
     }
 }

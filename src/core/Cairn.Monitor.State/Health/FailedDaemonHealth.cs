@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 
@@ -27,9 +28,9 @@ internal static class FailedDaemonHealth
 
     private static string FormatExitDetail(string name, ExitReport report)
     {
-        string at = DateTimeOffset.FromUnixTimeMilliseconds(report.AtUnixMs).ToString("s", CultureInfo.InvariantCulture);
+        string at = Timestamp.FormatUtc(report.AtUnixMs);
         string start = $"systemctl reset-failed {GetUnitName(name)}; systemctl start {GetUnitName(name)}";
-        return $"{name} exited at {at}Z: {report.Reason}. After fixing the cause, run this on its host: {start}";
+        return $"{name} exited at {at}: {report.Reason}. After fixing the cause, run this on its host: {start}";
     }
 
     private static string GetUnitName(string daemon) => $"cairn-{daemon.Replace('.', '@')}";

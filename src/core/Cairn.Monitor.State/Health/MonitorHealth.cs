@@ -21,11 +21,17 @@ internal static class MonitorHealth
         checks.AddIfAny(
             "MON_DOWN",
             HealthSeverity.HealthWarn,
-            [.. down.Select(
-                m => $"mon.{m} is down (out of quorum); check '{FailedDaemonHealth.GetJournalCommand($"mon.{m}")}' on its host")],
+            [.. down.Select(m => FormatDownMonitor(input, m))],
             n => $"{n}/{input.Monitors.Count} mons down, quorum {string.Join(",", input.MonitorsInQuorum)}");
         CheckDisks(input, checks);
     }
+
+    private static string FormatDownMonitor(HealthInput input, string name) =>
+        input.MonitorStats.GetValueOrDefault(name) is { DivergedEpoch: > 0 and var epoch }
+            ? $"mon.{name} has map e{epoch} and refuses to follow the leader, which lacks changes that it acknowledged; "
+                + $"if the other monitors were restored from an older copy, mon.{name} has the newest data: "
+                + $"stop all monitors and run 'cairn-mon promote --id {name}' on its host"
+            : $"mon.{name} is down (out of quorum); check '{FailedDaemonHealth.GetJournalCommand($"mon.{name}")}' on its host";
 
     private static void CheckDisks(HealthInput input, HealthCheckCollector checks)
     {

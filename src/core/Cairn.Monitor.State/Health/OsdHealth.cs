@@ -18,6 +18,7 @@ internal static class OsdHealth
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         CheckDownOsds(input.Map, checks);
+        CheckPlacement(input.Map, checks);
         CheckFullOsds(input, checks);
         CheckSlowOpsAndRepairs(input, checks);
         OsdMapFlags flags = input.Map.Flags & WarningFlags;
@@ -53,6 +54,17 @@ internal static class OsdHealth
 
         checks.AddIfAny("OSD_DOWN", HealthSeverity.HealthWarn, down, n => $"{n} osds down");
     }
+
+    private static void CheckPlacement(OsdMap map, HealthCheckCollector checks) => checks.AddIfAny(
+        "OSD_NOT_IN_CRUSH_MAP",
+        HealthSeverity.HealthWarn,
+        [
+            .. Enumerable.Range(0, map.Osds.Length)
+                .Where(i => map.Osds[i] is { Up: true, In: true } && map.Crush.Tree.GetLocation(i).IsEmpty)
+                .Select(static i => $"osd.{i} stores no data because it is not in the CRUSH map; see 'cairn log osd.{i}' for the reason, "
+                    + "correct its crush_location, and restart it"),
+        ],
+        n => $"{n} osd(s) not in the CRUSH map");
 
     private static void CheckFullOsds(HealthInput input, HealthCheckCollector checks)
     {

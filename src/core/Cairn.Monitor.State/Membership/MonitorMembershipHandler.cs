@@ -22,6 +22,13 @@ internal static class MonitorMembershipHandler
         {
             draft.Map = draft.Map with { Monitors = MonitorMap.FromWire(change.Monitors) };
         }
+        else if (draft.FeatureLevel >= FeatureGates.Administration && draft.Map.Monitors is { Version: > 0 } current
+            && MonitorMap.FromWire(change.Monitors) is var moved && moved.Version == current.Version + 1
+            && moved.Members.Select(static m => m.Name).SequenceEqual(current.Members.Select(static m => m.Name)))
+        {
+            // Only the addresses change, so the quorum stays the same. Pending joins refer to the old network, and are canceled.
+            draft.Map = draft.Map with { Monitors = moved };
+        }
 
         return ChangeResult.Ok();
     }

@@ -46,6 +46,9 @@ public sealed class MonitorRecoveryPlan
     /// <summary>Whether the OSDs' maps belong to a different history than the saved state.</summary>
     public bool IsDivergent { get; }
 
+    /// <summary>Whether the cluster time is lost, so that blocklist entries and the trash may expire up to 30 days late.</summary>
+    public bool IsClockLost => _saved.Map is null || IsDivergent;
+
     /// <summary>The map to continue from.</summary>
     public OsdMap Map => _maps?.Newest ?? _saved.Map!;
 
@@ -82,7 +85,7 @@ public sealed class MonitorRecoveryPlan
     public MonitorState BuildState(MonitorEntry monitor)
     {
         OsdMap map = Map;
-        long clock = _saved.Map is null || IsDivergent
+        long clock = IsClockLost
             ? Math.Max(1, Math.Min(map.ModifiedUnixMs, GetEarliestExpiry(map)) - MaxClockLagMs)
             : _saved.ClockMs;
         OsdMap next = (map with

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
@@ -24,11 +25,12 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     public static string FormatList(IEnumerable<string> items, int count) =>
         string.Join(", ", items.Take(MaxListed)) + (count > MaxListed ? $" and {count - MaxListed} more" : "");
 
-    public static string FormatTime(long unixMs, string format = "yyyy-MM-dd HH:mm 'UTC'") =>
+    public static string FormatTime(long unixMs, string format) =>
         DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToString(format, CultureInfo.InvariantCulture);
 
     public static string FormatUsers(IReadOnlyCollection<VolumeHandle> users) => FormatList(
-        users.Select(static h => $"{h.Client.Host} ({h.Entity}, {h.Client.Process}, since {FormatTime(h.SinceUnixMs)})"), users.Count);
+        users.Select(static h => $"{h.Client.Host} ({h.Entity}, {h.Client.Process}, since {Timestamp.FormatUtc(h.SinceUnixMs)})"),
+        users.Count);
 
     public string GetPoolName(long pool) => Map.Pools.GetValueOrDefault(pool)?.Name ?? $"pool {pool}";
 

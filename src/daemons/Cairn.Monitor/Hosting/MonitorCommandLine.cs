@@ -4,6 +4,7 @@ using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Options;
 using Cairn.Messaging;
+using Cairn.Monitor.Membership;
 using Cairn.Monitor.Rescue;
 using Cairn.Monitor.State.Applying;
 using Cairn.Security;
@@ -37,8 +38,20 @@ internal static class MonitorCommandLine
             MonitorDirectory.Create(settings.DataDirectory, settings.Fsid, settings.Name, parsed.GetValue(newCluster));
             return Task.CompletedTask;
         }));
+        Argument<string> hosts = new("addresses") { Description = "The new hosts of the monitors, such as a=10.9.0.1,b=10.9.0.2." };
+        Command setAddresses = new("set-addresses", "Give a stopped monitor the new addresses of all monitors after they have changed.")
+        {
+            hosts,
+        };
+        setAddresses.SetAction((parsed, stop) => RunWithErrorHandlingAsync(async () =>
+        {
+            MonitorRelocation saved =
+                await MonitorRelocation.SaveAsync(MonitorSettings.From(LoadConfig(parsed)), parsed.GetRequiredValue(hosts), stop);
+            string list = string.Join(", ", saved.Monitors.Members.Select(static m => $"{m.Name}={m.Address}"));
+            Console.WriteLine($"stored the addresses {list}; run this command for the other monitors too, and then start them all");
+        }));
         Command run = new("run", "Run the monitor (default command).");
-        RootCommand root = new("Run the Cairn monitor daemon, which maintains the cluster map.") { id, conf, set, mkfs, run };
+        RootCommand root = new("Run the Cairn monitor daemon, which maintains the cluster map.") { id, conf, set, mkfs, run, setAddresses };
         foreach (Command recoveryCommand in MonitorRecoveryCommands.Create(LoadConfig, RunWithErrorHandlingAsync))
         {
             root.Subcommands.Add(recoveryCommand);

@@ -52,6 +52,9 @@ internal sealed class MonitorDaemon(
 
     public MonitorRpcService Rpc { get; private set; } = null!;
 
+    /// <inheritdoc cref="RaftNode.HasDiverged"/>
+    public bool HasDiverged => _node is { HasDiverged: true };
+
     /// <summary>Recovers the state from the snapshot and log, and creates the components.</summary>
     public async Task InitializeAsync(CancellationToken cancellationToken)
     {
@@ -171,6 +174,7 @@ internal sealed class MonitorDaemon(
                 settings.ElectionTimeoutMs,
                 MonitorDirectory.IsNewMonitor(settings.DataDirectory))
             {
+                Relocate = settings.Relocation.Apply,
                 IsPeer = peer => peer.Name.Type == EntityType.Monitor && members.GetRejectionReason(peer) is null,
             },
             identity,

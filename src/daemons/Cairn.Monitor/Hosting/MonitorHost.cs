@@ -29,6 +29,11 @@ internal static class MonitorHost
     public static async Task RunAsync(CairnConfig config, CancellationToken cancellationToken)
     {
         MonitorSettings settings = MonitorSettings.From(config);
+        if (MonitorDirectory.CanBootstrap(settings.DataDirectory))
+        {
+            MonitorPeer.RequireDistinctAddresses(settings.Members); // Once the cluster exists, the file's sections may be outdated.
+        }
+
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, EntityName.Monitor(settings.Name), settings.DataDirectory);
         try
         {
@@ -53,6 +58,7 @@ internal static class MonitorHost
         ProcessIsolation.SetNonDumpable();
         MonitorDirectory.ValidateIdentity(settings.DataDirectory, settings.Fsid, settings.Name);
         using DataDirectoryLock directoryLock = DataDirectoryLock.Acquire(settings.DataDirectory);
+        settings = settings with { Relocation = MonitorRelocation.Load(settings.DataDirectory) };
         using CrashReporter crashes = CrashReporter.Start(settings.DataDirectory, identity.Name, identity.Time);
         IPEndPoint address = await settings.Self.Address.ResolveAsync(cancellationToken);
 
@@ -76,10 +82,9 @@ internal static class MonitorHost
                 IsExemptClientRequest = static request => request is Maps.Commands.Command { Volume.Heartbeat: not null },
             },
             allowAnonymous: true);
-        // DotNext logs a warning for every failed heartbeat to a monitor that is down, so it is filtered. A health check reports that once.
         DaemonHost.SetMinimumLevel(config);
-        builder.Logging.AddFilter("DotNext", static level =>
-            level >= (DaemonHost.MinimumLevel <= LogLevel.Debug ? DaemonHost.MinimumLevel : LogLevel.Error));
+        MonitorDaemon? daemon = null;
+        builder.Logging.AddFilter("DotNext", level => IsRaftMessageLogged(level, daemon));
         builder.Services.AddSystemdNotifications();
         builder.Services.Configure<HostOptions>(o => o.ShutdownTimeout = StopTimeout);
         builder.Services.AddSingleton(identity.Time);
@@ -98,7 +103,8 @@ internal static class MonitorHost
         builder.Services.AddHostedService(services => services.GetRequiredService<MonitorDaemon>());
 
         await using WebApplication app = builder.Build();
-        await app.Services.GetRequiredService<MonitorDaemon>().InitializeAsync(cancellationToken);
+        daemon = app.Services.GetRequiredService<MonitorDaemon>();
+        await daemon.InitializeAsync(cancellationToken);
         StateFeed feed = app.Services.GetRequiredService<StateFeed>();
         app.RestrictAnonymousAccess("cairn.certificates.CertificateService");
         clientLimiter.HasCapabilities = peer =>
@@ -111,4 +117,12 @@ internal static class MonitorHost
         app.MapGrpcService<CertificateIssuer>();
         await app.RunAsync(cancellationToken);
     }
+
+    /// <summary>
+    /// DotNext logs a warning for every failed heartbeat to a monitor that is down, and a stack trace for every heartbeat from a leader
+    /// whose log has diverged. A health check reports either once.
+    /// </summary>
+    private static bool IsRaftMessageLogged(LogLevel level, MonitorDaemon? daemon) => DaemonHost.MinimumLevel <= LogLevel.Debug
+        ? level >= DaemonHost.MinimumLevel
+        : level >= LogLevel.Error && daemon is not { HasDiverged: true };
 }

@@ -1,4 +1,5 @@
 using Cairn.Configuration;
+using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Commands;
@@ -32,6 +33,9 @@ internal sealed record MonitorSettings(
 {
     /// <summary><c>mon_host</c>: the addresses at which other monitors may be found, regardless of the file's monitor sections.</summary>
     public IReadOnlyList<HostPort> Hosts { get; private init; } = [];
+
+    /// <summary>The addresses that override those in the monitor map.</summary>
+    public MonitorRelocation Relocation { get; init; } = MonitorRelocation.None;
 
     public Limits Limits { get; } = new()
     {

@@ -1,3 +1,4 @@
+using Cairn.Hosting;
 using Cairn.Maps.Monitors;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Hosting;
@@ -10,7 +11,7 @@ namespace Cairn.Monitor.Membership;
 
 /// <summary>
 /// Handles a monitor that has no leader, by querying the others for the current membership. A joining monitor fetches their applied state,
-/// so that it is useful as soon as it becomes a member. A removed monitor logs that fact and exits.
+/// so that it is useful as soon as it becomes a member. A monitor that was removed or replaced, or whose join was canceled, exits.
 /// </summary>
 internal sealed class MembershipProber(
     RaftNode node,
@@ -57,6 +58,10 @@ internal sealed class MembershipProber(
             return;
         }
 
+        // While a monitor moves, it is briefly only listed as joining.
+        MonitorEntry? elsewhere = newest.FindMember(settings.Name) ?? (node.IsNew ? null : newest.FindJoining(settings.Name));
+        MonitorEntry? stored = members.Local.FindMember(settings.Name);
+        _wasJoining |= node.IsNew && members.Local.FindJoining(settings.Name) == self;
         if (newest.FindJoining(settings.Name) == self)
         {
             _wasJoining = true;
@@ -67,16 +72,25 @@ internal sealed class MembershipProber(
                 await FetchStateAsync(peers[leader] with { Name = replies[leader]!.Name }, stop);
             }
         }
-        else if (newest.FindMember(settings.Name) is { } elsewhere)
+        else if (elsewhere is not null && (_wasJoining || (!node.IsNew && (stored is null || stored == self))))
+        {
+            exit(
+                ErrorCode.MonitorRemoved,
+                $"mon.{settings.Name} is now at {elsewhere.Address}, so this monitor at {self.Address} is no longer part of the cluster; "
+                + $"disable its service and delete its data directory {settings.DataDirectory}");
+        }
+        else if (elsewhere is not null)
         {
             WarnOnce($"the monitor map lists mon.{settings.Name} at {elsewhere.Address}, but it is listening on {self.Address}; "
-                + $"run 'cairn mon replace {settings.Name} {self.Address}' to update the address");
+                + (replies.Any(static r => r is { HasLeader: true })
+                    ? $"run 'cairn mon replace {settings.Name} {self.Address}' to update the address"
+                    : $"there is no quorum that could update the map; {QuorumProbeResult.ChangedAddressesAdvice}"));
         }
         else if (!node.IsNew || _wasJoining)
         {
             exit(
                 ErrorCode.MonitorRemoved,
-                $"mon.{settings.Name} was removed from the cluster (current monitors: "
+                $"mon.{settings.Name} {(node.IsNew ? "is no longer joining" : "was removed from")} the cluster (current monitors: "
                 + $"{string.Join(", ", newest.Members.Select(static m => m.Name))}); delete its data directory {settings.DataDirectory}, "
                 + $"or re-add it with 'cairn auth issue mon.{settings.Name}' and 'cairn mon add {settings.Name} {self.Address}'");
         }

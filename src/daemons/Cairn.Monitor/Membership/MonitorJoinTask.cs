@@ -4,11 +4,13 @@ using System.Net.Sockets;
 using Cairn.Common;
 using Cairn.Maps.Monitors;
 using Cairn.Messaging;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.Service;
 using Cairn.Monitor.State;
+using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Wire;
 using Microsoft.Extensions.Logging;
@@ -16,6 +18,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Membership;
 
 /// <summary>The leader task that admits joining monitors one at a time, once they are running, reachable, and nearly caught up.</summary>
+/// <remarks>It also commits the addresses of a <see cref="MonitorRelocation"/>.</remarks>
 internal sealed class MonitorJoinTask(
     RaftNode node,
     Proposer proposer,
@@ -29,6 +32,8 @@ internal sealed class MonitorJoinTask(
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
 
+    private readonly LogThrottle _logThrottle = new();
+
     /// <summary>The reason why each joining monitor is not a member yet. Valid only on the leader.</summary>
     public IReadOnlyDictionary<string, string> PendingReasons { get; private set; } = ImmutableSortedDictionary<string, string>.Empty;
 
@@ -38,20 +43,43 @@ internal sealed class MonitorJoinTask(
         while (await timer.WaitForNextTickAsync(stop))
         {
             MonitorMap monitors = members.Local;
-            if (!node.IsLeader || monitors.Joining.IsEmpty)
+            bool isRelocated = feed.State is { ActiveFeatureLevel: >= FeatureGates.Administration, Map.Monitors: var stored }
+                && !ReferenceEquals(settings.Relocation.Apply(stored), stored);
+            if (!node.IsLeader || (monitors.Joining.IsEmpty && !isRelocated))
             {
                 continue;
             }
 
             try
             {
-                await AdmitAsync(monitors, stop);
+                await (isRelocated ? CommitAddressesAsync(monitors, stop) : AdmitAsync(monitors, stop));
             }
             catch (Exception e) when (e is NotRaftLeaderException or TimeoutException)
             {
                 MonitorLog.LeaderTaskFailed(logger, e.Message);
             }
         }
+    }
+
+    /// <summary>This does not wait for monitors that are down, because 'cairn mon replace' can correct their addresses later.</summary>
+    private async Task CommitAddressesAsync(MonitorMap monitors, CancellationToken stop)
+    {
+        foreach (MonitorPeer peer in members.Others)
+        {
+            if (await gateway.TryProbeAsync(peer, confirm: false, stop) is { } reply && reply.Name != peer.Name)
+            {
+                if (_logThrottle.ShouldLog(time))
+                {
+                    MonitorLog.MembershipWarning(
+                        logger, $"another monitor is at the new address of mon.{peer.Name}; run 'cairn-mon set-addresses' again");
+                }
+
+                return;
+            }
+        }
+
+        MonitorMap next = MonitorMap.Create(monitors.Members, monitors.Version + 1);
+        await proposer.ProposeAsync(new Change { MonitorMapInit = new MonitorMapInit { Monitors = next.ToWire() } }, stop);
     }
 
     private async Task AdmitAsync(MonitorMap monitors, CancellationToken stop)

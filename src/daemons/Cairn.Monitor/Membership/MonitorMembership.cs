@@ -15,19 +15,20 @@ namespace Cairn.Monitor.Membership;
 /// </summary>
 internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed)
 {
-    private volatile MonitorMap _reported = MonitorMap.None;
+    private volatile Report _reported = new(MonitorMap.None, 0);
     private volatile PeerCache _members = new(MonitorMap.None, settings.Members);
 
     public MonitorPeer Self => settings.Self;
 
-    /// <summary>The monitor map in this monitor's own state.</summary>
-    public MonitorMap Local => feed.State.Map?.Monitors ?? MonitorMap.None;
+    /// <summary>The monitor map in this monitor's own state, with any addresses that have yet to be committed.</summary>
+    public MonitorMap Local => settings.Relocation.Apply(feed.State.Map?.Monitors ?? MonitorMap.None);
 
     /// <summary>The newest known monitor map, either this monitor's or another's.</summary>
-    public MonitorMap Newest => _reported is { } reported && reported.Version > Local.Version ? reported : Local;
+    public MonitorMap Newest => _reported is var reported && reported.IsNewerThan(Local, feed.State.Epoch.Value) ? reported.Map : Local;
 
     /// <summary>Whether the others have continued without this monitor, regardless of its own state.</summary>
-    public bool IsExcluded => _reported is { } reported && reported.Version > Local.Version && reported.FindMember(settings.Name) is null;
+    public bool IsExcluded =>
+        _reported.Map is var reported && reported.Version > Local.Version && reported.FindMember(settings.Name) is null;
 
     /// <summary>The voting members, as far as this monitor knows.</summary>
     public IReadOnlyList<MonitorPeer> Members
@@ -76,10 +77,17 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
 
     public void UpdateFromProbe(ProbeReply reply)
     {
-        if (reply.Monitors is { } received && received.Version > 0 && received.Version >= Newest.Version)
+        Report received = new(settings.Relocation.Apply(MonitorMap.FromWire(reply.Monitors)), reply.Epoch);
+        if (received.Map.Version > 0 && _reported is var known && !known.IsNewerThan(received.Map, received.Epoch))
         {
-            _reported = MonitorMap.FromWire(received);
+            _reported = received;
         }
+    }
+
+    /// <summary>Another monitor's map and epoch. The version does not change when a join is requested or canceled.</summary>
+    private sealed record Report(MonitorMap Map, uint Epoch)
+    {
+        public bool IsNewerThan(MonitorMap other, uint epoch) => (Map.Version, Epoch).CompareTo((other.Version, epoch)) > 0;
     }
 
     private sealed record PeerCache(MonitorMap Source, IReadOnlyList<MonitorPeer> All);

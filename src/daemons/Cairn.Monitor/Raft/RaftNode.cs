@@ -117,7 +117,7 @@ internal sealed class RaftNode : IAsyncDisposable
         log.Candidates = settings.IsNew ? new HashSet<ClusterMemberId>() : null;
         await log.CommitUpToLastMembershipChangeAsync(cancellationToken);
         IReadOnlyList<MonitorPeer> members = machine.State.Map is { Monitors: { Version: > 0 } monitorMap }
-            ? [.. monitorMap.Members.Select(MonitorPeer.From)]
+            ? [.. settings.Relocate(monitorMap).Members.Select(MonitorPeer.From)]
             : settings.Members;
         IPEndPoint self = await settings.Self.RaftAddress.ResolveAsync(cancellationToken);
         ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolvePeersAsync(members, identity.Time, cancellationToken);

@@ -1,4 +1,5 @@
 using Cairn.Common;
+using Cairn.Maps.Monitors;
 using Cairn.Security;
 
 namespace Cairn.Monitor.Raft;
@@ -18,6 +19,9 @@ internal sealed record RaftSettings(
 {
     /// <summary>Whether a certificate is accepted. A removed monitor still has its key.</summary>
     public Func<Credential, bool> IsPeer { get; init; } = static peer => peer.Name.Type == EntityType.Monitor;
+
+    /// <summary>Replaces outdated addresses in the monitor map.</summary>
+    public Func<MonitorMap, MonitorMap> Relocate { get; init; } = static map => map;
 
     /// <summary>
     /// Gives each monitor its own election timeout, well apart from the others'. If two stand at the same moment, neither wins, and an

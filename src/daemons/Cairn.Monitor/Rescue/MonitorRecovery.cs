@@ -154,7 +154,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         + "or export the maps of a stopped OSD with 'cairn-osd store get-osdmap' and pass them with --map FILE"
         + (saved is null
             ? ""
-            : $". To continue from map epoch {saved.Epoch} ({DateTimeOffset.FromUnixTimeMilliseconds(saved.ModifiedUnixMs):u}) anyway, "
+            : $". To continue from map epoch {saved.Epoch} ({Timestamp.FormatUtc(saved.ModifiedUnixMs)}) anyway, "
                 + "pass --without-osds; later changes will be lost, and OSDs that have seen them will reject this monitor");
 
     /// <summary>
@@ -206,6 +206,16 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             output.WriteLine(
                 "the OSDs' maps have diverged from the saved monitor state; using the OSDs' map, "
                 + "and keeping the saved configuration options and health mutes");
+        }
+
+        if (plan.IsClockLost)
+        {
+            output.WriteLine("the cluster's clock is lost, so volumes that are in the trash now are purged about 30 days late");
+            foreach (string client in plan.Map.Blocklist.Keys)
+            {
+                output.WriteLine(
+                    $"the blocklist entry for {client} lasts about 30 days longer; to end it, run 'cairn osd blocklist rm {client}'");
+            }
         }
     }
 

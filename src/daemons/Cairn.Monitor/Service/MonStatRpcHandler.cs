@@ -88,6 +88,7 @@ internal sealed class MonStatRpcHandler(
         reply.LastEntry = (ulong)index;
         reply.LastTerm = (ulong)term;
         reply.IsNew = node.IsNew;
+        reply.Stat.DivergedEpoch = node.HasDiverged ? reply.Epoch : 0;
         return reply;
     }
 
