@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Common;
 
 namespace Cairn.Admin;
 
@@ -32,10 +33,9 @@ public static class UnitFormatter
         _ => $"{(int)duration.TotalDays}d{duration.Hours:00}h",
     };
 
-    /// <summary>Formats a time as ISO 8601 in UTC, or as "-" if it is not set.</summary>
+    /// <summary>Formats a time as ISO 8601 with the local UTC offset, or as "-" if it is not set.</summary>
     public static string FormatTimestamp(long unixMs) =>
-        unixMs <= 0 ? "-"
-            : DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture);
+        unixMs <= 0 ? "-" : Timestamp.Format(DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToLocalTime());
 
     /// <summary>Formats a number with a .NET format string.</summary>
     public static string FormatNumber(double value, string format = "0.00") => value.ToString(format, CultureInfo.InvariantCulture);

@@ -40,6 +40,11 @@ public sealed class LogCommandTests
             {
                 Number = 3, UnixMs = 200_000, Health = new HealthRecord { Code = "OSD_DOWN", Summary = "1 osds down", IsFlapping = true },
             },
+            new ClusterRecord
+            {
+                Number = 4, Osd = new OsdChangeRecord { Osd = 1, Change = OsdChange.Down, Host = "host2", Reason = "clean shutdown" },
+            },
+            new ClusterRecord { Number = 5, Health = new HealthRecord { Code = "OSD_DOWN", OmittedEpisodes = 2 } },
         ]);
         (_, string output, _) = await world.RunAsync("log");
         Assert.Equal(
@@ -47,13 +52,15 @@ public sealed class LogCommandTests
                 "    client.ops (10.0.0.5): pool create a\\x1b[2J\\x0ab",
                 "ERR OSD_DOWN: 1 osds down",
                 "OK  OSD_DOWN cleared after 3m20s: 1 osds down (flapping; not every occurrence is logged)",
+                "WRN osd.1 down on host2: clean shutdown",
+                "OK  OSD_DOWN: omitted 2 short episode(s) since -",
             ],
-            output.TrimEnd().Split('\n').Select(static l => l["1970-01-01 00:00:00 ".Length..]));
+            output.TrimEnd().Split('\n').Select(static l => l.Split(' ', 2)[1]));
 
         (_, string json, _) = await world.RunAsync("log", "-f", "json");
         Assert.Contains(
             """{"number":1,"unix_ms":0,"command":{"entity":"client.ops","address":"10.0.0.5",""", json, StringComparison.Ordinal);
-        Assert.Equal(3, json.TrimEnd().Split('\n').Length);
+        Assert.Equal(5, json.TrimEnd().Split('\n').Length);
     }
 
     [Theory]

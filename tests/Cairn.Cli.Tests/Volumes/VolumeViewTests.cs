@@ -41,5 +41,6 @@ public sealed class VolumeViewTests
         Assert.Equal("vms/renamed", RestoreResultView.From(Db with { Name = "renamed", Snapshot = "undo" }, Monday, null).Volume);
 
     [Fact]
-    public void Snapshot_times_have_a_zone() => Assert.Matches(@"T\d\d:\d\d:\d\d[+-]\d\d:\d\d$", SnapshotView.FormatLocalTime(1));
+    public void Snapshot_times_have_a_zone() =>
+        Assert.Matches(@"T\d\d:\d\d:\d\d[+-]\d\d:\d\d$", Admin.UnitFormatter.FormatTimestamp(1));
 }

@@ -23,7 +23,7 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
 
     /// <summary>Probes each monitor directly. Used when no leader can report on all of them.</summary>
     public Task<QuorumProbeResult> ProbeAsync(CancellationToken cancellationToken) =>
-        QuorumProbe.ProbeAsync(monitors.Config.MonitorHosts, monitors.Identity, ProbeTimeout, cancellationToken);
+        QuorumProbe.ProbeAsync(MonitorAddressCache.For(monitors.Config).GetAddresses(), monitors.Identity, ProbeTimeout, cancellationToken);
 
     /// <summary>Awaits the monitors' response, and prints the notice if it is slow to arrive.</summary>
     public async Task<T> AwaitWithQuorumWarningAsync<T>(Task<T> response)
@@ -86,7 +86,7 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
                 {
                     _missing = missing;
                     isReported = hasNames;
-                    monitors.Notify($"{missing}; waiting for a quorum");
+                    monitors.Notify($"{missing}; waiting for the monitors");
                 }
             }
         }

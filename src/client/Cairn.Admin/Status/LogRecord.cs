@@ -11,13 +11,47 @@ public sealed record LogRecord(
     ulong Number,
     long UnixMs,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LoggedCommand? Command,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LoggedHealthChange? Health)
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LoggedHealthChange? Health,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LoggedOsdChange? Osd)
 {
     internal static LogRecord From(ClusterRecord record) => new(
         record.Number,
         record.UnixMs,
         record.Command is { } c ? new LoggedCommand(c.Entity, c.Address, c.CommandLine, c.Epoch) : null,
-        record.Health is { } h ? new(h.Code, ClusterHealth.ToStatus(h.Severity), h.Summary, h.SinceUnixMs, h.IsFlapping) : null);
+        record.Health is { } h
+            ? new(
+                h.Code, ClusterHealth.ToStatus(h.Severity), h.Summary, h.SinceUnixMs, h.IsFlapping, h.OmittedEpisodes, h.OmittedSinceUnixMs)
+            : null,
+        record.Osd is { } o ? new LoggedOsdChange(o.Osd, (OsdChangeKind)o.Change, o.Host, o.Reason, o.Epoch) : null);
+}
+
+/// <summary>A change of an OSD's state.</summary>
+/// <param name="Host">The OSD's host in the CRUSH map, or empty if it has none.</param>
+public sealed record LoggedOsdChange(int Id, OsdChangeKind Change, string Host, string Reason, uint Epoch);
+
+/// <summary>What happened to an OSD.</summary>
+public enum OsdChangeKind
+{
+    /// <summary>The change is not known.</summary>
+    Unknown,
+
+    /// <summary>It was marked up.</summary>
+    Up,
+
+    /// <summary>It was marked down.</summary>
+    Down,
+
+    /// <summary>It was marked in.</summary>
+    In,
+
+    /// <summary>It was marked out.</summary>
+    Out,
+
+    /// <summary>It started, and was moved to its <c>crush_location</c>.</summary>
+    Moved,
+
+    /// <summary>It started with a <c>crush_location</c> that cannot be applied.</summary>
+    Unplaced,
 }
 
 /// <summary>A command that succeeded, and who sent it.</summary>
@@ -26,7 +60,13 @@ public sealed record LoggedCommand(string Entity, string Address, string Command
 /// <summary>A health check that failed, changed or cleared.</summary>
 /// <param name="Severity"><see cref="HealthStatus.Ok"/> means that the check has cleared.</param>
 /// <param name="Flapping">Whether the check changes so often that not every occurrence is logged.</param>
-public sealed record LoggedHealthChange(string Code, HealthStatus Severity, string Summary, long SinceUnixMs, bool Flapping);
+/// <param name="OmittedEpisodes">
+/// The number of short episodes that were not logged since the check's previous record. If it is not 0 and the severity is
+/// <see cref="HealthStatus.Ok"/>, the record only marks that gap.
+/// </param>
+/// <param name="OmittedSinceUnixMs">When the first of those episodes began.</param>
+public sealed record LoggedHealthChange(
+    string Code, HealthStatus Severity, string Summary, long SinceUnixMs, bool Flapping, uint OmittedEpisodes, long OmittedSinceUnixMs);
 
 /// <summary>The types of cluster log records.</summary>
 public enum LogRecordType
@@ -39,6 +79,9 @@ public enum LogRecordType
 
     /// <summary>Health changes.</summary>
     Health,
+
+    /// <summary>Changes of the state of OSDs.</summary>
+    Osd,
 }
 
 /// <summary>Selects cluster log records. A record must match every condition that is set.</summary>

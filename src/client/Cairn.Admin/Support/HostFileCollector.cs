@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using Cairn.Admin.Dev;
+using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting;
 
@@ -17,7 +18,7 @@ internal static class HostFileCollector
     {
         bundle.Add(
             "host/about.txt",
-            $"created {time.GetUtcNow():O} on {Environment.MachineName} by cairn {ReleaseVersion.Text}\n"
+            $"created {Timestamp.Format(time.GetLocalNow())} on {Environment.MachineName} by cairn {ReleaseVersion.Text}\n"
             + $"{RuntimeInformation.OSDescription}, kernel {Environment.OSVersion.Version}, {Environment.ProcessorCount} CPUs\n");
         if (config.Path is not null)
         {

@@ -9,7 +9,7 @@ namespace Cairn.Cli.Commands;
 internal static class LogCommands
 {
     public static Command Log => Define(
-        "log", "Show the cluster log of administrative commands and health changes.",
+        "log", "Show the cluster log of administrative commands, OSD changes and health changes.",
         Filter, Flag("--follow", "Show new entries as they arrive, until interrupted."),
         (cli, filter, follow) => follow && filter.Until is not null
             ? throw Usage("--follow and --until cannot be used together")
@@ -49,13 +49,13 @@ internal static class LogCommands
     {
         get
         {
-            var text = Texts("text", "Show only entries that contain this exact text, for example: osd out 3, noout, OSD_DOWN.").Optional();
+            var text = Texts("text", "Show only entries that contain this exact text, for example: osd.3, noout, OSD_DOWN.").Optional();
             var since = Time("--since",
                 "Show entries from this time onward, for example \"2 days ago\", yesterday or \"2026-12-21 14:00\".");
             var until = Time("--until", "Show entries before this time.");
             var entity = Text("--entity NAME", "Show only commands from this client (such as client.admin) or address.");
-            var type = Text("--type command|health", "Show only entries of this type: commands or health changes.")
-                .OneOf("command", "health");
+            var type = Text("--type command|health|osd", "Show only entries of this type: commands, health changes or OSD changes.")
+                .OneOf("command", "health", "osd");
             var last = Value<uint>("--last -n", "Maximum number of entries to show. The most recent entries are shown.");
             return Combine([text, since, until, entity, type, last], cli => new LogFilter(
                 string.Join(' ', text.Get(cli)!), since.Get(cli), until.Get(cli), entity.Get(cli) ?? "",
@@ -85,12 +85,20 @@ internal static class LogCommands
     private static string Format(LogRecord record) => record switch
     {
         { Command: { } c } => $"    {c.Entity}{(c.Address.Length > 0 ? $" ({c.Address})" : "")}: {c.CommandLine}",
+        { Osd: { } o } => $"{(o.Change is OsdChangeKind.Down or OsdChangeKind.Out or OsdChangeKind.Unplaced ? "WRN" : "   ")} osd.{o.Id} "
+            + $"{Invocation.GetName(o.Change)}{(o.Host.Length > 0 ? $" on {o.Host}" : "")}: {o.Reason}",
+        { Health: { Severity: HealthStatus.Ok, OmittedEpisodes: > 0 } h } => $"OK  {h.Code}: {FormatGap(h)}",
         { Health: { } h } => (h.Severity == HealthStatus.Ok
                 ? $"OK  {h.Code} cleared after {FormatDuration(TimeSpan.FromMilliseconds(record.UnixMs - h.SinceUnixMs))}"
                 : $"{FormatSeverity(h.Severity)} {h.Code}")
-            + $": {h.Summary}{(h.Flapping ? " (flapping; not every occurrence is logged)" : "")}",
+            + $": {h.Summary}{(h.Flapping ? " (flapping; not every occurrence is logged)" : "")}"
+            + (h.Severity != HealthStatus.Ok && h.Flapping ? $", since {FormatTimestamp(h.SinceUnixMs)}" : "")
+            + (h.OmittedEpisodes > 0 ? $"; {FormatGap(h)}" : ""),
         _ => "    (record written by a newer release)",
     };
+
+    private static string FormatGap(LoggedHealthChange check) =>
+        $"omitted {check.OmittedEpisodes} short episode(s) since {FormatTimestamp(check.OmittedSinceUnixMs)}";
 
     private static IEnumerable<string> Format(CrashInfo crash) =>
     [

@@ -93,7 +93,7 @@ internal static class SnapshotCommands
             // The volume may have been renamed in the meantime, and its old name may belong to another one.
             await cli.Show(RestoreResultView.From(before?.Volume ?? await pool.GetAsync(target.Volume, cli.Token), target, before), r =>
             [
-                $"restored volume {r.Volume} to snapshot {r.Snapshot} ({SnapshotView.FormatLocalTime(r.CreatedUnixMs)})"
+                $"restored volume {r.Volume} to snapshot {r.Snapshot} ({FormatTimestamp(r.CreatedUnixMs)})"
                     + (before is null || before.Id == target.Id ? "" : $"; to undo, run 'cairn volume restore {before}'"),
             ]);
         });
@@ -154,7 +154,7 @@ internal static class SnapshotCommands
             ?? throw Invalid("time", text, "a value such as \"yesterday 14:00\", \"2026-12-21 14:00\" or \"2h ago\"");
         return !PastTimeParser.IsAmbiguous(text, time, clock.LocalTimeZone) ? time : throw Usage(
             $"the time '{text}' occurred twice, because daylight saving time ended; add the UTC offset, "
-            + $"as in {SnapshotView.FormatLocalTime(time.ToUnixTimeMilliseconds())}");
+            + $"as in {FormatTimestamp(time.ToUnixTimeMilliseconds())}");
     }
 }
 

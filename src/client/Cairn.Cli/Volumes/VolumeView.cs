@@ -117,11 +117,8 @@ internal sealed record SnapshotView(string Volume, string Name, long Number, lon
         TextTable.Format($"SNAPSHOT|>NUMBER|CREATED|>SIZE|{(all.Any(static s => s.Held is not null) ? ">UNIQUE|" : "")}RETENTION", all,
             static s =>
         [
-            s.Label, s.Number, FormatLocalTime(s.CreatedUnixMs), FormatBytes(s.Size), .. s.Held is { } held ? [FormatBytes(held)]
+            s.Label, s.Number, FormatTimestamp(s.CreatedUnixMs), FormatBytes(s.Size), .. s.Held is { } held ? [FormatBytes(held)]
                 : (string[])[],
             s.Scheduled ? "scheduled" : s.Clones > 0 ? $"used by {s.Clones} clone(s)" : "manual",
         ]);
-
-    public static string FormatLocalTime(long unixMs) =>
-        $"{DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}";
 }
