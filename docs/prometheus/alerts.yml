@@ -212,6 +212,13 @@ groups:
         annotations:
           summary: "A CA rotation is incomplete, and the old CA is still trusted"
           command: "cairn auth rotate-ca"
+      - alert: CairnCaKeyMissing
+        expr: (ceph_health_detail{name="MON_CA_KEY_MISSING"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "Too few monitors have the CA key; hosts cannot join while one is down"
+          command: "cairn health detail"
       - alert: CairnScrubsOverdue
         expr: (ceph_health_detail{name=~"PG_NOT_DEEP_SCRUBBED|PG_NOT_SCRUBBED"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1h

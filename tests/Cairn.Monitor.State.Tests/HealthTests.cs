@@ -206,6 +206,18 @@ public sealed class HealthTests
     }
 
     [Theory]
+    [InlineData("c", false)]
+    [InlineData("bc", true)]
+    public void It_is_reported_if_certificates_cannot_be_issued_with_one_monitor_down(string lacking, bool isReported)
+    {
+        HealthReport report = HealthEvaluator.Evaluate(Input(CreateHealthyCluster()) with
+        {
+            MonitorStats = lacking.ToDictionary(static name => $"{name}", static _ => new MonitorStat { LacksCaKey = true }),
+        });
+        Assert.Equal(isReported, Codes(report).Contains("MON_CA_KEY_MISSING"));
+    }
+
+    [Theory]
     [InlineData("next", "", "1 of 3")]
     [InlineData("", "former", "2 of 3")]
     [InlineData("", "", null)]

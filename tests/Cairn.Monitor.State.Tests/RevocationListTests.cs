@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Applying;
@@ -93,7 +94,7 @@ public sealed class RevocationListTests
         // In the meantime, its older release has followed the maps and stored them without the fields that it does not know.
         OsdMap before = _world.Map;
         Boot(1, FeatureGates.Latest);
-        OsdMap stored = OsdMap.Decode((before with { Revocations = Maps.Auth.RevocationList.Empty }).Encode(), before.Digest);
+        OsdMap stored = OsdMap.Decode((before with { Revocations = RevocationList.Empty }).Encode(), before.Digest);
         Assert.True(stored.Apply(OsdMapIncremental.FromDiff(before, _world.Map)).Revocations.IsRevoked(Web, 0));
     }
 
@@ -160,6 +161,83 @@ public sealed class RevocationListTests
             }
         }
     }
+
+    [Fact]
+    public void A_CA_rotation_is_aborted_one_step_at_a_time()
+    {
+        (ByteString old, ByteString next) = (ByteString.CopyFromUtf8("old"), ByteString.CopyFromUtf8("next"));
+        bool TrySet(TrustedCaList list, bool abort)
+        {
+            list.Version = (_world.Map.Revocations.TrustedCas?.Version ?? 0) + 1;
+            return _world.Command(new() { AuthSetTrustedCas = new() { TrustedCas = list, Abort = abort } }).Status == CommandStatus.Ok;
+        }
+
+        Assert.False(TrySet(new() { Current = old, Next = next }, abort: true));
+        Assert.True(TrySet(new() { Current = old, Next = next }, abort: false));
+        Assert.True(TrySet(new() { Current = next, Previous = old }, abort: false));
+        Assert.False(TrySet(new() { Current = old }, abort: true));
+        Assert.True(TrySet(new() { Current = old, Next = next, NextHasIssued = true }, abort: true));
+        Assert.True(TrySet(new() { Current = old }, abort: true));
+    }
+
+    [Fact]
+    public void A_single_certificate_is_revoked_without_the_others_and_older_OSDs_cannot_boot_afterward()
+    {
+        uint generation = Issue(1, keepsOld: false).Generation;
+        Issue(2, keepsOld: true);
+        ResultAssert.Is(ErrorCode.NotFound, _world.Command(new Command { AuthRevokeOne = new() { Entity = Web, KeyId = 3 } }));
+        _world.Command(new Command { AuthRevokeOne = new() { Entity = Web, KeyId = 1 } });
+
+        MonitorState state = MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.State));
+        Assert.Equal([true, false], state.Certificates.Of(Web).Select(c => state.Map!.Revocations.IsRevoked(Web, c.Generation, c.KeyId)));
+        Assert.NotNull(new ClientPermissions(Web, generation, keyId: 1).GetRevocationMessage(state.Map!));
+        _world.MarkDown(1);
+        ResultAssert.Is(ErrorCode.UpgradeRequired, Boot(1, FeatureGates.Administration - 1));
+        _world.Command(Revoke(Web));
+        Assert.Empty(_world.Map.Revocations.Keys);
+    }
+
+    [Fact]
+    public void A_single_token_is_revoked_without_the_certificates()
+    {
+        CreateToken(keepsOld: false);
+        _world.Command(new Command { AuthRevokeOne = new() { Entity = Web, TokenId = _world.Map.Revocations.JoinTokens[0].GetId() } });
+        Assert.Equal(CommandStatus.NotFound, Redeem(Web).Status);
+        Assert.False(_world.Map.Revocations.IsRevoked(Web, 0));
+    }
+
+    [Fact]
+    public void Only_the_latest_revoked_certificates_stay_listed()
+    {
+        for (ulong key = 1; key <= 30; key++)
+        {
+            Issue(key, keepsOld: false);
+        }
+
+        Assert.Equal(22UL, _world.State.Certificates.Of(Web)[0].KeyId);
+    }
+
+    [Fact]
+    public void A_revocation_covers_a_certificate_with_an_absurd_generation()
+    {
+        _world.Command(Revoke(Web));
+        Assert.NotNull(new ClientPermissions(Web, uint.MaxValue, keyId: 1).GetRevocationMessage(_world.Map));
+    }
+
+    [Fact]
+    public void A_password_that_an_older_release_logged_can_be_neither_read_nor_searched_for()
+    {
+        const string Url = "http://me:hunter2@host/?key=hunter2";
+        Change change = _world.Change(new Command { ConfigSet = new() { Section = "osd", Name = "osd_trace_endpoint", Value = Url } });
+        change.Sender = new Sender { Entity = "client.admin", CommandLine = $"config set osd osd_trace_endpoint {Url}" };
+        _world.Apply(change);
+        Assert.Single(_world.State.Log.Find(new() { Text = "http://***@host/?***" }));
+        Assert.Empty(_world.State.Log.Find(new() { Text = "hunter" }));
+        Assert.DoesNotContain(_world.Events, static e => e.Message.Contains("hunter", StringComparison.Ordinal));
+    }
+
+    private ChangeResult Issue(ulong keyId, bool keepsOld) =>
+        _world.Command(new Command { AuthIssue = new() { Certificate = new() { Entity = Web, KeyId = keyId }, KeepExisting = keepsOld } });
 
     private static Command Revoke(string entity, bool confirm = false) =>
         new() { AuthRevoke = new AuthRevoke { Entity = entity, Confirm = confirm } };

@@ -1,5 +1,9 @@
+using Cairn.Hosting.Certificates;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Records;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
+using Google.Protobuf;
 using Grpc.Core;
 
 namespace Cairn.Monitor.Tests;
@@ -53,6 +57,51 @@ public sealed class AuthTests
         Command escalation = new() { AuthCaps = new AuthCaps { Entity = "client.ops", Caps = new Capabilities { Mon = "allow *" } } };
         refused = await GetDenialAsync(() => quorum.GetClient(follower, "client.ops").SubmitCommandAsync(TestQuorum.WithId(escalation)));
         ErrorAssert.Mentions(refused, "client.ops", "'allow rw'", "'allow *'");
+    }
+
+    [Fact]
+    public async Task A_gateway_gets_the_rights_of_its_user_through_any_monitor_and_both_are_logged()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(2);
+        string leader = await quorum.WaitForLeaderAsync();
+        foreach ((string entity, string caps) in ((string, string)[])
+            [("gw", "allow rw, profile gateway user=client.web-*"), ("web-op", "profile operator"), ("web-view", "profile viewer")])
+        {
+            await RunAsync(quorum, leader, new Command { AuthAdd = new() { Entity = $"client.{entity}", Caps = new() { Mon = caps } } });
+        }
+
+        MonitorService.MonitorServiceClient gateway = quorum.GetClient(quorum.Names.First(n => n != leader), "client.gw");
+        AsyncUnaryCall<CommandResult> SubmitAs(string user) =>
+            gateway.SubmitCommandAsync(TestQuorum.WithId(NoOut), default(CallOptions).ForUser(user));
+
+        ErrorAssert.Mentions(await GetDenialAsync(() => SubmitAs("client.web-view")), "client.web-view", "'allow rw'");
+        ErrorAssert.Mentions(await GetDenialAsync(() => SubmitAs("client.admin")), "profile gateway user=client.admin");
+        await GetDenialAsync(() => gateway.BackupAsync(new BackupRequest(), default(CallOptions).ForUser("client.web-view")));
+        Assert.Equal(CommandStatus.Ok, (await SubmitAs("client.web-op")).Status);
+        using AsyncServerStreamingCall<ClusterRecord> log = gateway.ReadLog(new RecordFilter { Sender = "client.web-op" });
+        Assert.True(await log.ResponseStream.MoveNext());
+        Assert.Equal("client.gw", log.ResponseStream.Current.Command.Via);
+    }
+
+    [Fact]
+    public async Task A_new_CA_must_be_signed_with_the_key_of_the_current_CA()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(1);
+        using ClusterCa current = ClusterCa.Open(Path.Combine(quorum.Directory, "tls"));
+        using ClusterCa other = ClusterCa.Create(Path.Combine(quorum.Directory, "other"), Guid.NewGuid(), TimeProvider.System);
+        async Task<bool> TrySetAsync(ClusterCa first, ClusterCa next, ClusterCa signer)
+        {
+            Maps.Wire.TrustedCaList list = new()
+            {
+                Version = 1, Current = ByteString.CopyFrom(first.Certificate.RawData), Next = ByteString.CopyFrom(next.Certificate.RawData),
+            };
+            Command command = new() { AuthSetTrustedCas = new() { TrustedCas = list, Signature = signer.Sign(list) } };
+            return (await quorum.GetClient("a").SubmitCommandAsync(TestQuorum.WithId(command))).Status == CommandStatus.Ok;
+        }
+
+        Assert.False(await TrySetAsync(current, other, signer: other));
+        Assert.False(await TrySetAsync(other, current, signer: other));
+        Assert.True(await TrySetAsync(current, other, signer: current));
     }
 
     private static async Task RunAsync(TestQuorum quorum, string monitor, Command command, string entity = "client.admin")

@@ -39,6 +39,8 @@ public sealed record MonitorState
     public ImmutableSortedDictionary<string, HealthMute> Mutes { get; init; } =
         ImmutableSortedDictionary.Create<string, HealthMute>(StringComparer.Ordinal);
 
+    public Keys.CertificateRegistry Certificates { get; init; } = Keys.CertificateRegistry.Empty;
+
     /// <summary>The cluster log: who ran which command, and when the health changed.</summary>
     public ClusterLog Log { get; init; } = ClusterLog.Empty;
 

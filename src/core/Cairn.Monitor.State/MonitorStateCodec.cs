@@ -38,6 +38,7 @@ public static class MonitorStateCodec
                 NoOut = record.NoOut,
                 InMaintenance = record.InMaintenance,
                 Disk = record.Disk,
+                CreatedBy = record.CreatedBy,
             });
         }
 
@@ -47,6 +48,7 @@ public static class MonitorStateCodec
         snapshot.Mutes.AddRange(
             state.Mutes.Select(m => new Mute { Code = m.Key, UntilUnixMs = m.Value.UntilUnixMs, Sticky = m.Value.Sticky }));
         snapshot.Log.AddRange(state.Log.GetRecords());
+        snapshot.Certificates.AddRange(state.Certificates.All);
         snapshot.LogNewest = state.Log.Newest;
         snapshot.Crashes.AddRange(state.Crashes.Reports);
         snapshot.Operations.AddRange(state.Operations.Records.Values);
@@ -88,10 +90,12 @@ public static class MonitorStateCodec
                 NoOut = o.NoOut,
                 InMaintenance = o.InMaintenance,
                 Disk = o.Disk,
+                CreatedBy = o.CreatedBy,
             }))),
             Commands = snapshot.Commands.Aggregate(CommandResultCache.Empty, (memory, c) => memory.Add(WireGuid.Read(c.Id), c.Result)),
             Config = state.Config.SetItems(snapshot.Config.Select(c => KeyValuePair.Create(new ConfigKey(c.Section, c.Name), c.Value))),
             Mutes = state.Mutes.SetItems(snapshot.Mutes.Select(m => KeyValuePair.Create(m.Code, new HealthMute(m.UntilUnixMs, m.Sticky)))),
+            Certificates = Keys.CertificateRegistry.Restore(snapshot.Certificates),
             Log = ClusterLog.Restore(snapshot.Log, snapshot.LogNewest),
             Volumes = Volumes.VolumeCatalog.FromWire(snapshot),
             Operations = new(snapshot.Operations.ToImmutableSortedDictionary(static r => r.Id, static r => r)),

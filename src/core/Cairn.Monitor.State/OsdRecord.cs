@@ -41,10 +41,13 @@ public sealed record OsdRecord
     /// <summary>The disk that the OSD last booted from. It identifies the disk to pull after it has disappeared from its host.</summary>
     public OsdDisk? Disk { get; init; }
 
+    /// <summary>The client that created the OSD, or an empty string if it is unknown.</summary>
+    public string CreatedBy { get; init; } = "";
+
     public bool Equals(OsdRecord? other) =>
         other is not null && DownSinceUnixMs == other.DownSinceUnixMs && BootDelayedUntilUnixMs == other.BootDelayedUntilUnixMs
         && WeightBeforeOut == other.WeightBeforeOut && Incarnation == other.Incarnation && FeatureLevel == other.FeatureLevel
-        && NoOut == other.NoOut && InMaintenance == other.InMaintenance && Equals(Disk, other.Disk)
+        && NoOut == other.NoOut && InMaintenance == other.InMaintenance && Equals(Disk, other.Disk) && CreatedBy == other.CreatedBy
         && FlapDownsUnixMs.AsSpan().SequenceEqual(other.FlapDownsUnixMs.AsSpan());
 
     public override int GetHashCode() => HashCode.Combine(DownSinceUnixMs, BootDelayedUntilUnixMs, Incarnation);

@@ -1,5 +1,6 @@
 using System.Net;
 using Cairn.Configuration;
+using Cairn.Hosting.Listening;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
 using Grpc.AspNetCore.Server;
@@ -7,6 +8,7 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Hosting.Server.Features;
+using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
@@ -34,6 +36,7 @@ public static class DaemonHost
         builder.Services.AddSingleton(limiter);
         AddLogging(builder.Logging, identity.Time);
         builder.Services.AddRouting();
+        builder.Services.AddSingleton<IStartupFilter, ActAsPathFilter>();
         builder.Services.AddSingleton(guard);
         builder.Services.AddGrpc(grpc =>
         {
@@ -87,11 +90,33 @@ public static class DaemonHost
         logging.SetMinimumLevel(LogLevel.Trace);
         logging.AddFilter(static level => level >= MinimumLevel);
         logging.AddFilter("Microsoft", LogLevel.Warning);
+        // Kestrel warns about each connection that exceeds its limit, which anyone can cause.
+        LogRateLimiter limiter = new();
+        logging.AddFilter("Microsoft.AspNetCore.Server.Kestrel", level => level >= LogLevel.Warning && limiter.TryAcquire(time));
         logging.AddFilter("Grpc", LogLevel.Warning);
         logging.AddFilter("System", LogLevel.Warning);
         logging.AddProvider(new RecentLogBuffer(time));
         logging.AddSystemdConsole(static options => options.TimestampFormat = "yyyy-MM-ddTHH:mm:ss.fff ");
         // stdout is reserved for output that the user requested.
         logging.Services.Configure<ConsoleLoggerOptions>(static options => options.LogToStandardErrorThreshold = LogLevel.Trace);
+    }
+
+    /// <summary>Serves each method under <see cref="ActAs.PathPrefix"/> too. It runs before routing.</summary>
+    private sealed class ActAsPathFilter : IStartupFilter
+    {
+        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) => app =>
+        {
+            app.Use(static (call, serve) =>
+            {
+                if (call.Request.Path.StartsWithSegments(ActAs.PathPrefix, out PathString method)
+                    && call.Request.Headers.ContainsKey(ActAs.Header))
+                {
+                    call.Request.Path = method;
+                }
+
+                return serve(call);
+            });
+            next(app);
+        };
     }
 }

@@ -1,4 +1,3 @@
-using System.Net;
 using Cairn.Hosting.Listening;
 using Cairn.Linux;
 using Cairn.Security;
@@ -22,8 +21,7 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
     /// <summary>Longer than it takes to get a certificate while the monitors elect a leader.</summary>
     private static readonly TimeSpan AnonymousLifetime = TimeSpan.FromSeconds(20);
 
-    private readonly Lock _gate = new();
-    private readonly LinkedList<ConnectionContext> _anonymous = new();
+    private readonly AnonymousConnectionPool _anonymous = new(MaxAnonymousConnections);
     private readonly HandshakeTracker _handshakeTracker = new(time);
 
     /// <summary>Serves a connection from its first byte, before the TLS handshake.</summary>
@@ -53,32 +51,10 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
             return;
         }
 
-        LinkedListNode<ConnectionContext> node;
-        lock (_gate)
-        {
-            node = _anonymous.AddLast(connection);
-            if (_anonymous.Count > MaxAnonymousConnections)
-            {
-                ConnectionContext victim = _anonymous.GroupBy(static c => (c.RemoteEndPoint as IPEndPoint)?.Address)
-                    .MaxBy(static hostConnections => hostConnections.Count())!.First();
-                victim.Abort();
-                _anonymous.Remove(victim);
-            }
-        }
-
-        try
-        {
-            using CancellationTokenSource timeout = new(AnonymousLifetime, time);
-            await using CancellationTokenRegistration abortRegistration = timeout.Token.Register(connection.Abort);
-            await serve(connection);
-        }
-        finally
-        {
-            lock (_gate)
-            {
-                node.List?.Remove(node);
-            }
-        }
+        using IDisposable slot = _anonymous.Add(connection.RemoteEndPoint, connection.Abort);
+        using CancellationTokenSource timeout = new(AnonymousLifetime, time);
+        await using CancellationTokenRegistration abortRegistration = timeout.Token.Register(connection.Abort);
+        await serve(connection);
     }
 
     private static async Task ServeClientAsync(

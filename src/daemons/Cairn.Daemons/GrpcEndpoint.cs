@@ -12,6 +12,8 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 
 namespace Cairn.Daemons;
 
@@ -44,18 +46,31 @@ public static class GrpcEndpoint
             listen.Protocols = HttpProtocols.Http2;
             GrpcConnectionManager connections = new(limiter, identity.Time);
             listen.Use(next => connection => connections.TrackHandshakeAsync(connection, next));
-            RemoteCertificateValidationCallback validatePeer = identity.CreatePeerValidator(static _ => true);
+            HandshakeLog log = new(
+                "gRPC", identity.Time, kestrel.ApplicationServices.GetRequiredService<ILoggerFactory>().CreateLogger("Cairn.Daemons"));
+            bool Validate(X509Certificate? certificate, EndPoint? remote)
+            {
+                string error = "it presented no certificate";
+                bool isValid = certificate is X509Certificate2 peer ? identity.TryVerify(peer, out _, out error) : allowAnonymous;
+                if (!isValid)
+                {
+                    log.Write(remote, error);
+                }
+
+                return isValid;
+            }
+
             // The options are created for each connection, because the certificate may have been renewed.
             listen.UseHttps(new TlsHandshakeCallbackOptions
             {
-                OnConnection = _ => ValueTask.FromResult(new SslServerAuthenticationOptions
+                OnConnection = context => ValueTask.FromResult(new SslServerAuthenticationOptions
                 {
                     ServerCertificateContext = identity.TlsContext,
                     ClientCertificateRequired = true,
                     EnabledSslProtocols = SslProtocols.Tls13,
                     CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                    RemoteCertificateValidationCallback = (sender, certificate, chain, errors) =>
-                        certificate is null ? allowAnonymous : validatePeer(sender, certificate, chain, errors),
+                    RemoteCertificateValidationCallback =
+                        (_, certificate, _, _) => Validate(certificate, context.Connection.RemoteEndPoint),
                 }),
             });
             listen.Use(next => connection => connections.ServeAsync(connection, next));
@@ -86,6 +101,13 @@ public static class GrpcEndpoint
             ?? throw new RpcException(
                 new Status(StatusCode.Unauthenticated, "a client certificate issued by this cluster is required"),
                 ErrorCode.CertificateUntrusted.ToTrailers());
+
+    /// <summary>Returns the client that the caller claims to act for, or null. The claim has not been authorized yet.</summary>
+    /// <exception cref="RpcException">The name is not that of a client.</exception>
+    public static EntityName? GetClaimedUser(this ServerCallContext context) =>
+        context.RequestHeaders.GetValue(ActAs.Header) is not { } text ? null
+        : EntityName.TryParse(text, out EntityName user) && user.Type == EntityType.Client ? user
+        : throw new RpcException(new Status(StatusCode.InvalidArgument, "invalid user name: expected client.NAME"));
 
     /// <summary>Returns the caller's IP address, such as "10.0.0.5", or an empty string if it is unknown.</summary>
     public static string GetPeerAddress(this ServerCallContext context) =>

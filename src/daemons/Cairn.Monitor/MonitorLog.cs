@@ -68,7 +68,7 @@ internal static partial class MonitorLog
     public static partial void HealthCheckCleared(ILogger logger, string code, string summary, DateTimeOffset since);
 
     [LoggerMessage(2017, LogLevel.Information, "{Caller} ran {Command}: {Result}")]
-    public static partial void CommandCompleted(ILogger logger, EntityName caller, Command.ActionOneofCase command, string result);
+    public static partial void CommandCompleted(ILogger logger, Service.RpcCaller caller, Command.ActionOneofCase command, string result);
 
     [LoggerMessage(2018, LogLevel.Error, "refusing changes: {Reason}")]
     public static partial void MapHistoryLost(ILogger logger, string reason);

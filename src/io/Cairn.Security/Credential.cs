@@ -3,16 +3,23 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 
 namespace Cairn.Security;
 
-/// <summary>The identity stated in a certificate. The map uses both parts to determine whether it has been revoked.</summary>
+/// <summary>The identity stated in a certificate. The map uses it to determine whether it has been revoked.</summary>
 /// <param name="Name">The entity to which the certificate was issued.</param>
 /// <param name="Generation">
 /// The key generation. It is 0 if the certificate was issued before revocation was introduced or before the cluster existed.
 /// </param>
-public readonly record struct Credential(EntityName Name, uint Generation = 0)
+/// <param name="KeyId">
+/// Identifies the certificate and its renewals. It is 0 for an ephemeral certificate, which expires within days and cannot be revoked.
+/// </param>
+public readonly record struct Credential(EntityName Name, uint Generation = 0, ulong KeyId = 0)
 {
+    /// <summary>The longest validity period of an ephemeral certificate.</summary>
+    public static readonly TimeSpan EphemeralValidity = TimeSpan.FromDays(2);
+
     /// <summary>The X.520 generationQualifier attribute. Older releases read only the common name and ignore it.</summary>
     private const string GenerationOid = "2.5.4.44";
     private const string CommonNameOid = "2.5.4.3";
@@ -23,7 +30,15 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0)
     {
         try
         {
-            return TryRead(certificate.SubjectName, out credential);
+            if (!TryRead(certificate.SubjectName, out credential))
+            {
+                return false;
+            }
+
+            bool isEphemeral = credential.Generation == uint.MaxValue
+                && certificate.NotAfter.ToUniversalTime() - certificate.NotBefore.ToUniversalTime() <= EphemeralValidity;
+            credential = credential with { KeyId = isEphemeral ? 0 : GetKeyId(certificate.PublicKey) };
+            return true;
         }
         catch (CryptographicException)
         {
@@ -31,6 +46,9 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0)
             return false;
         }
     }
+
+    /// <summary>Returns the ID that all certificates for this key have.</summary>
+    public static ulong GetKeyId(PublicKey key) => CredentialIds.FromHash(SHA256.HashData(key.EncodedKeyValue.RawData));
 
     private static bool TryRead(X500DistinguishedName subject, out Credential credential)
     {
@@ -56,7 +74,7 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0)
 
     /// <summary>Returns a message with advice if the map has revoked this credential, and null otherwise.</summary>
     public string? GetRevocationReason(OsdMap? map) =>
-        map is { Revocations.Generations.IsEmpty: false } ? map.Revocations.GetRevocationMessage(Name.ToString(), Generation) : null;
+        map is { Revocations.IsEmpty: false } ? map.Revocations.GetRevocationMessage(Name.ToString(), Generation, KeyId, map.Epoch) : null;
 
     /// <summary>Builds a certificate's subject from this credential.</summary>
     internal X500DistinguishedName ToSubject()

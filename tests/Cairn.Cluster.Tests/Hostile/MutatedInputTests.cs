@@ -74,7 +74,8 @@ public sealed class MutatedInputTests
                 {
                     using X509Certificate2 certificate = X509CertificateLoader.LoadCertificate(bytes);
                     Assert.Null(Record.Exception(() =>
-                        Assert.True(!EntityIdentity.TryVerify(trusted, certificate, out Credential holder, out _) || holder == issued)));
+                        Assert.True(!EntityIdentity.TryVerify(trusted, certificate, out Credential holder, out _)
+                            || (holder.Name, holder.Generation) == (issued.Name, issued.Generation))));
                 },
                 Inputs / 10);
         }

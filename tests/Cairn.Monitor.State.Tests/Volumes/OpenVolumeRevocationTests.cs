@@ -20,11 +20,12 @@ public sealed class OpenVolumeRevocationTests
             return world.World.Command(new Command { AuthCreateToken = new() { Token = token, DurationMs = 1000 } });
         }
 
+        Command remove = new() { AuthRemove = new() { Entity = host.Entity } };
         CatalogWorld.Ok(Revoke(confirm: false));
         CatalogWorld.Ok(world.Create("db"));
         CatalogWorld.Ok(world.Open("db", host, writable: false));
         Assert.All(
-            [Revoke(confirm: false), CreateToken(keepsOld: false)],
+            [Revoke(confirm: false), CreateToken(keepsOld: false), world.World.Command(remove)],
             static refusal => ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "vms/db on host1"));
         CatalogWorld.Ok(CreateToken(keepsOld: true));
         CatalogWorld.Ok(Revoke(confirm: true));

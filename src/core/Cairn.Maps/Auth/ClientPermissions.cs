@@ -11,7 +11,8 @@ namespace Cairn.Maps.Auth;
 /// </summary>
 /// <param name="entity">The name in the entity's certificate, such as <c>client.backup</c>. Daemons have full access.</param>
 /// <param name="generation">The generation of the entity's certificate.</param>
-public sealed class ClientPermissions(string entity, uint generation = 0)
+/// <param name="keyId">The ID of the certificate's key.</param>
+public sealed class ClientPermissions(string entity, uint generation = 0, ulong keyId = 0)
 {
     // The cache entry is replaced atomically, so any thread may read it.
     private volatile CacheEntry? _cacheEntry;
@@ -50,7 +51,7 @@ public sealed class ClientPermissions(string entity, uint generation = 0)
         if (cacheEntry is null || !ReferenceEquals(cacheEntry.Auth, map.Auth) || !ReferenceEquals(cacheEntry.Blocklist, map.Blocklist)
             || !ReferenceEquals(cacheEntry.Revocations, map.Revocations))
         {
-            string? revocation = map.Revocations.GetRevocationMessage(Entity, generation);
+            string? revocation = map.Revocations.GetRevocationMessage(Entity, generation, keyId, map.Epoch);
             _cacheEntry = cacheEntry = new CacheEntry(
                 map.Auth,
                 map.Blocklist,

@@ -14,8 +14,11 @@ internal sealed record Grant(Access Access, string? Pool = null, string? Namespa
 
     public bool IsVolumeProfile => VolumeAccess != VolumeAccess.None;
 
-    /// <summary>Whether the grant lets a host add OSDs to the cluster.</summary>
-    public bool IsOsdHostProfile { get; init; }
+    /// <summary>The role that the grant confers, if any.</summary>
+    public Role Role { get; init; }
+
+    /// <summary>For a gateway: the client that it can act for. A trailing <c>*</c> matches any suffix.</summary>
+    public string? User { get; init; }
 
     public bool IsRestricted => Pool is not null || Namespace is not null || ObjectPrefix.Length > 0;
 

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Common;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 
@@ -6,10 +7,8 @@ namespace Cairn.Maps.Auth;
 
 /// <summary>
 /// Parses Ceph's capability syntax: <c>allow rw pool=a namespace=b, allow r</c>. Values may be quoted, and a space may replace the equals
-/// sign. The profiles are <c>profile volumes pool=vms [volume=db]</c> with its variants (see <see cref="VolumeAccess"/>), and the monitor
-/// capability <c>profile osd-host</c> for hosts that add OSDs.
-/// An invalid string grants nothing, because a partially parsed capability could grant
-/// more than was intended.
+/// sign. The profiles are <c>profile volumes pool=vms [volume=db]</c> with its variants (see <see cref="VolumeAccess"/>), and those of
+/// <see cref="Role"/>. An invalid string grants nothing, because a partially parsed capability could grant more than was intended.
 /// </summary>
 internal static class GrantParser
 {
@@ -46,9 +45,9 @@ internal static class GrantParser
 
     private static Grant? ParseGrant(ReadOnlySpan<string> words, bool allowRestrictions, ref string error)
     {
-        if (!allowRestrictions && words is ["profile", "osd-host"])
+        if (words is ["profile", "osd-host" or "viewer" or "operator" or "pool-owner" or "gateway", ..])
         {
-            return new Grant(Access.Read) { IsOsdHostProfile = true };
+            return ParseRole(words, isMonitor: !allowRestrictions, ref error);
         }
 
         if (words.Length > 0 && words[0] == "profile")
@@ -87,12 +86,38 @@ internal static class GrantParser
         return grant;
     }
 
+    private static Grant? ParseRole(ReadOnlySpan<string> words, bool isMonitor, ref string error)
+    {
+        Grant? grant = (words[1], words.Length, isMonitor) switch
+        {
+            ("osd-host", 2, true) => new Grant(Access.Read) { Role = Role.OsdHost },
+            ("viewer", 2, true) => new Grant(Access.Read) { Role = Role.Viewer },
+            ("operator", 2, true) => new Grant(Access.Read) { Role = Role.Viewer | Role.Operator },
+            ("pool-owner", 3, _) when GetValue(words, 2, "pool") is { } pool => new Grant(Access.Read | Access.Write, pool)
+            {
+                Role = Role.PoolOwner, VolumeAccess = isMonitor ? VolumeAccess.Manage : VolumeAccess.None,
+            },
+            ("gateway", 3, true) when GetValue(words, 2, "user") is { } user && IsUserPattern(user) =>
+                new Grant(Access.None) { Role = Role.Gateway, User = user },
+            _ => null,
+        };
+        error = grant is not null ? error
+            : words[1] == "pool-owner" ? "expected 'profile pool-owner pool=NAME'"
+            : !isMonitor ? $"profile {words[1]} is a mon capability"
+            : words[1] == "gateway" ? "expected 'profile gateway user=client.NAME', where NAME may end with *"
+            : $"unexpected '{words[2]}' after profile {words[1]}";
+        return grant;
+    }
+
+    private static bool IsUserPattern(string user) =>
+        EntityName.TryParse(user.EndsWith('*') ? user[..^1] + "x" : user, out EntityName name) && name.Type == EntityType.Client;
+
+    private static string? GetValue(ReadOnlySpan<string> words, int at, string key) =>
+        at < words.Length && words[at].StartsWith(key + "=", StringComparison.Ordinal)
+            && words[at][(key.Length + 1)..].Trim('"', '\'') is { Length: > 0 } value ? value : null;
+
     private static Grant? ParseProfile(ReadOnlySpan<string> words, ref string error)
     {
-        static string? GetValue(ReadOnlySpan<string> words, int at, string key) =>
-            at < words.Length && words[at].StartsWith(key + "=", StringComparison.Ordinal)
-                && words[at][(key.Length + 1)..].Trim('"', '\'') is { Length: > 0 } value ? value : null;
-
         VolumeAccess access = (words.Length > 1 ? words[1] : "") switch
         {
             "volumes-read-only" => VolumeAccess.Read,
@@ -104,7 +129,8 @@ internal static class GrantParser
         if (access == VolumeAccess.None || pool is null || words.Length != (volume is null ? 3 : id is null ? 4 : 5)
             || (id is not null && !VolumeNames.IsValidId(id)))
         {
-            error = "expected 'profile volumes pool=NAME [volume=NAME]' (the profile can also be volumes-read-only or volumes-admin), "
+            error = "expected 'profile volumes pool=NAME [volume=NAME]' (the profile can also be volumes-read-only or volumes-admin) "
+                + "or one of the profiles viewer, operator, pool-owner, osd-host and gateway, "
                 + $"found '{string.Join(' ', words!)}'";
             return null;
         }

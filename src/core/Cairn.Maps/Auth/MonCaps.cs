@@ -10,15 +10,15 @@ namespace Cairn.Maps.Auth;
 public sealed record MonCaps(Access Access)
 {
     /// <summary>Whether the client is allowed to subscribe to the cluster maps.</summary>
-    public bool CanReadMaps => Allows(Access.Read) || !VolumeGrants.IsEmpty;
+    public bool CanReadMaps => Allows(Access.Read) || !VolumeGrants.IsEmpty || Has(Role.Gateway);
 
     /// <summary>The volume profiles. They allow volume commands and reading the maps, but nothing else.</summary>
     private ImmutableArray<Grant> VolumeGrants { get; init; } = [];
 
-    /// <summary>
-    /// Whether the client is allowed to create OSDs, and to get their certificates or release them as long as they have never been up.
-    /// </summary>
-    public bool CanAddOsds { get; init; }
+    /// <summary>The roles that the client's profiles confer.</summary>
+    public Role Roles { get; private init; }
+
+    private ImmutableArray<string> Users { get; init; } = [];
 
     public static bool TryParse(string text, out MonCaps caps, out string error)
     {
@@ -27,7 +27,8 @@ public sealed record MonCaps(Access Access)
             grants.Where(static g => !g.IsVolumeProfile).Aggregate(Access.None, static (all, grant) => all | grant.Access))
         {
             VolumeGrants = [.. grants.Where(static g => g.IsVolumeProfile)],
-            CanAddOsds = grants.Any(static g => g.IsOsdHostProfile),
+            Roles = grants.Aggregate(Role.None, static (all, grant) => all | grant.Role),
+            Users = [.. grants.Select(static g => g.User).OfType<string>()],
         };
         return isValid;
     }
@@ -47,6 +48,23 @@ public sealed record MonCaps(Access Access)
         .Max();
 
     public bool HasVolumeGrant(string pool) => VolumeGrants.Any(g => g.Pool == pool);
+
+    public bool Has(Role role) => (Roles & role) != Role.None;
+
+    public bool OwnsPool(string? pool) => VolumeGrants.Any(g => g.Role == Role.PoolOwner && g.Pool == pool);
+
+    /// <summary>
+    /// Returns the reason why a gateway cannot act for a user, or null if it can. A wildcard never matches an administrator, because the
+    /// gateway could then grant itself anything.
+    /// </summary>
+    public static string? GetActAsDenial(OsdMap map, string gateway, string user)
+    {
+        bool isAdministrator = Parse(ClientCaps.Get(map, user).Mon).Allows(Access.All);
+        return Parse(ClientCaps.Get(map, gateway).Mon).Users.Any(pattern => pattern == user
+            || (!isAdministrator && pattern.EndsWith('*') && user.StartsWith(pattern[..^1], StringComparison.Ordinal)))
+            ? null
+            : $"{gateway} is not allowed to act for {user}; that requires the mon capability 'profile gateway user={user}'";
+    }
 
     public bool Allows(Access required) => (Access & required) == required;
 }

@@ -39,6 +39,9 @@ public sealed class OsdCaps
     /// <summary>Whether the access is allowed for at least some objects.</summary>
     public bool AllowsAnyObject(Access required) => _grants.Any(g => (g.Access & required) == required);
 
+    /// <summary>Whether a grant is a role's profile, which older releases cannot parse.</summary>
+    public bool HasRole => _grants.Any(static g => g.Role != Role.None);
+
     public bool IsEmpty => _grants.IsEmpty;
 
     /// <param name="ns">The namespace, or null for all namespaces, which a listing can request.</param>

@@ -13,12 +13,20 @@ namespace Cairn.Maps.Auth;
 /// </remarks>
 public sealed record RevocationList
 {
+    /// <summary>How far a genuine generation can be ahead of the epoch of an outdated map.</summary>
+    private const long MaxGenerationLead = 1 << 24;
+
     /// <summary>The list of a cluster in which every certificate issued by the CA is valid.</summary>
     public static RevocationList Empty { get; } = new();
 
     /// <summary>The oldest valid generation of each entity. Entries are never removed, because a name may be reused.</summary>
     public ImmutableSortedDictionary<string, uint> Generations { get; init; } =
         ImmutableSortedDictionary.Create<string, uint>(StringComparer.Ordinal);
+
+    /// <summary>The certificates that were revoked individually. An entity's entries are dropped when all its keys are revoked.</summary>
+    public ImmutableSortedSet<(string Entity, ulong KeyId)> Keys { get; init; } = ImmutableSortedSet.Create<(string, ulong)>(
+        Comparer<(string Entity, ulong KeyId)>.Create(
+            static (a, b) => string.CompareOrdinal(a.Entity, b.Entity) is var order and not 0 ? order : a.KeyId.CompareTo(b.KeyId)));
 
     /// <summary>The cluster's trusted CAs, or null if the CA has never been rotated.</summary>
     public TrustedCaList? TrustedCas { get; init; }
@@ -27,13 +35,21 @@ public sealed record RevocationList
     public ImmutableArray<JoinTokenEntry> JoinTokens { get; init; } = [];
 
     /// <summary>Whether the list is empty, in which case older releases that do not support it can still run.</summary>
-    public bool IsEmpty => Generations.IsEmpty && TrustedCas is null && JoinTokens.IsEmpty;
+    public bool IsEmpty => Generations.IsEmpty && Keys.IsEmpty && TrustedCas is null && JoinTokens.IsEmpty;
 
     /// <summary>Whether the entity's certificate of that generation was revoked.</summary>
-    public bool IsRevoked(string entity, uint generation) => generation < Generations.GetValueOrDefault(entity);
+    /// <param name="keyId">The ID of the certificate's key, or 0 if it is unknown.</param>
+    public bool IsRevoked(string entity, uint generation, ulong keyId = 0) =>
+        generation < Generations.GetValueOrDefault(entity) || Keys.Contains((entity, keyId));
 
     /// <summary>Returns a message that explains why a certificate is invalid and what to do about it, or null if it is valid.</summary>
-    public string? GetRevocationMessage(string entity, uint generation) => IsRevoked(entity, generation)
+    /// <param name="keyId">The ID of the certificate's key, or 0 if it is unknown or the certificate is a short-lived one.</param>
+    /// <param name="epoch">
+    /// The epoch of the map. A revocation also covers certificates whose generation is far beyond it, which no later one could reach.
+    /// </param>
+    public string? GetRevocationMessage(string entity, uint generation, ulong keyId = 0, Epoch epoch = default) =>
+        IsRevoked(entity, generation, keyId)
+            || (keyId != 0 && generation > epoch.Value + MaxGenerationLead && Generations.ContainsKey(entity))
         ? $"this certificate for {entity} has been revoked; to get a new one, run 'cairn auth token {entity} --keep-old' on a host that "
             + "still has access, and then run 'cairn auth join TOKEN' on this host. If this host has the CA key, "
             + $"run 'cairn auth issue {entity} --keep-old' instead"
@@ -43,6 +59,7 @@ public sealed record RevocationList
     {
         Generations = wire.Generations.ToImmutableSortedDictionary(
             static g => g.Entity, static g => g.MinGeneration, StringComparer.Ordinal),
+        Keys = Empty.Keys.Union(wire.RevokedKeys.Select(static k => (k.Entity, k.KeyId))),
         TrustedCas = wire.TrustedCas,
         JoinTokens = [.. wire.JoinTokens],
     };
@@ -52,5 +69,6 @@ public sealed record RevocationList
         Generations = { Generations.Select(static g => new KeyGeneration { Entity = g.Key, MinGeneration = g.Value }) },
         TrustedCas = TrustedCas,
         JoinTokens = { JoinTokens },
+        RevokedKeys = { Keys.Select(static k => new RevokedKey { Entity = k.Entity, KeyId = k.KeyId }) },
     };
 }

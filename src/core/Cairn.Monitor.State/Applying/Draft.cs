@@ -31,6 +31,7 @@ internal sealed class Draft
         Osds = previousState.Osds;
         Config = previousState.Config;
         Mutes = previousState.Mutes;
+        Certificates = previousState.Certificates;
         Log = previousState.Log;
         Crashes = previousState.Crashes;
         Volumes = previousState.Volumes;
@@ -82,6 +83,8 @@ internal sealed class Draft
     public ImmutableSortedDictionary<ConfigKey, string> Config { get; set; }
 
     public ImmutableSortedDictionary<string, HealthMute> Mutes { get; set; }
+
+    public Keys.CertificateRegistry Certificates { get; set; }
 
     public ClusterLog Log { get; set; }
 

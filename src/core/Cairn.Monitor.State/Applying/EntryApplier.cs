@@ -124,6 +124,7 @@ internal static class EntryApplier
             Commands = resultCache,
             Config = draft.Config,
             Mutes = draft.Mutes,
+            Certificates = draft.Certificates,
             Log = TrimLog(draft),
             Crashes = draft.Crashes,
             Volumes = draft.Volumes,

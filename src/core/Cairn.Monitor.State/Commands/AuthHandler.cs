@@ -3,6 +3,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Keys;
+using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Commands;
@@ -54,6 +55,15 @@ internal static partial class AuthHandler
                 ErrorCode.Refused, $"cannot remove {command.Entity}: it is needed to manage other clients' capabilities");
         }
 
+        if (draft.FeatureLevel >= FeatureGates.Administration && !command.Confirm
+            && KeyRevocationHandler.ListOpenVolumes(draft, command.Entity) is { } open)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"cannot remove {command.Entity}: it has volumes open ({open}), and I/O to them would block; close them, "
+                + "or pass --yes-i-really-mean-it");
+        }
+
         bool found = draft.Map.Auth.ContainsKey(command.Entity);
         draft.Map = draft.Map with { Auth = draft.Map.Auth.Remove(command.Entity) };
         return ChangeResult.Ok(
@@ -80,7 +90,7 @@ internal static partial class AuthHandler
             return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"invalid mon capabilities '{caps.Mon}': {error}");
         }
 
-        if (!OsdCaps.TryParse(caps.Osd, out _, out error))
+        if (!OsdCaps.TryParse(caps.Osd, out OsdCaps osd, out error))
         {
             return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"invalid osd capabilities '{caps.Osd}': {error}");
         }
@@ -93,12 +103,18 @@ internal static partial class AuthHandler
                 + "finish the upgrade first (see 'cairn versions')");
         }
 
-        if (draft.FeatureLevel < FeatureGates.Operations && mon.CanAddOsds)
+        if (draft.FeatureLevel < FeatureGates.Operations && mon.Has(Role.OsdHost))
         {
             return ChangeResult.Invalid(
                 ErrorCode.UpgradeRequired,
                 "cannot use profile osd-host: a monitor is running an older release that does not support it; "
                 + "finish the upgrade first (see 'cairn versions')");
+        }
+
+        if ((osd.HasRole || (draft.FeatureLevel < FeatureGates.Administration && mon.Has(~Role.OsdHost)))
+            && NamespaceValidator.CheckFeatureSupport(draft, FeatureGates.Administration, "roles", "deny the client all access") is { } old)
+        {
+            return ChangeResult.Invalid(ErrorCode.UpgradeRequired, old.Message);
         }
 
         return entity == ClientCaps.Administrator && !mon.Allows(Access.All)

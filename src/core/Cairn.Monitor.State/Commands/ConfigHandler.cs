@@ -1,6 +1,7 @@
+using Cairn.Common;
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
-using Cairn.Maps;
 using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Commands;
@@ -19,7 +20,7 @@ internal static class ConfigHandler
         }
 
         draft.Config = draft.Config.SetItem(new ConfigKey(command.Section, command.Name), command.Value);
-        AddEvent(draft, $"{command.Section}: {command.Name} = {command.Value}");
+        AddEvent(draft, $"{command.Section}: {command.Name} = {UrlSecrets.Mask(command.Value)}");
         return ChangeResult.Ok($"set {command.Name} for {command.Section}");
     }
 

@@ -38,6 +38,11 @@ internal static class OsdLifecycleHandler
             return ChangeResult.Invalid($"OSD ID must be between 0 and {MaxOsds - 1}");
         }
 
+        if (draft.FeatureLevel >= FeatureGates.Administration && map.GetOsd(new OsdId(id)) is null or { Destroyed: true })
+        {
+            draft.SetOsdRecord(new OsdId(id), draft.GetOsdRecord(new OsdId(id)) with { CreatedBy = command.CreatedBy });
+        }
+
         if (map.GetOsd(new OsdId(id)) is { } existing)
         {
             if (!existing.Destroyed)

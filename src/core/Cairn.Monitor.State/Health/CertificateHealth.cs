@@ -57,7 +57,27 @@ internal static class CertificateHealth
                 $"CA rotation is incomplete ({(trustedCas.Next.IsEmpty ? 2 : 1)} of 3 steps completed); the old CA is still trusted",
                 1,
                 ["run 'cairn auth renew' for each client that does not run continuously, "
-                    + "then run 'cairn auth rotate-ca' to continue the rotation"]);
+                    + "then run 'cairn auth rotate-ca' to continue the rotation, or 'cairn auth rotate-ca --abort' to undo it"]);
+        }
+    }
+
+    /// <summary>Warns if certificates cannot be issued, or could not be after a monitor failure that the quorum would survive.</summary>
+    public static void CheckCaKeys(HealthInput input, HealthCheckCollector checks)
+    {
+        string[] lacking = [.. input.Monitors.Where(m => input.MonitorStats.GetValueOrDefault(m) is { LacksCaKey: true })];
+        int having = input.Monitors.Count - lacking.Length;
+        if (lacking.Length > 0 && having < (input.Monitors.Count >= 3 ? 2 : 1))
+        {
+            checks.Add(
+                "MON_CA_KEY_MISSING",
+                HealthSeverity.HealthWarn,
+                having == 0
+                    ? "no monitor has the CA key; hosts cannot join and certificates cannot be renewed"
+                    : $"only mon.{input.Monitors.Except(lacking).First()} has the CA key; hosts cannot join while it is down",
+                (ulong)lacking.Length,
+                [.. lacking.Select(static m =>
+                    $"mon.{m} cannot read the current CA key; copy ca.key to the TLS directory of its host, "
+                    + $"and run 'cairn-bootstrap-mon --id {m}' there")]);
         }
     }
 

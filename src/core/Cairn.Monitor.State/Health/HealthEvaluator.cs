@@ -20,6 +20,7 @@ public static class HealthEvaluator
         CrashHealth.Check(input, checks);
         CertificateHealth.Check(input, checks);
         CertificateHealth.CheckCaRotation(input, checks);
+        CertificateHealth.CheckCaKeys(input, checks);
         CertificateHealth.CheckClientCertificate(input, checks);
         RejectedClientHealth.Check(input, checks);
         MetricsHealth.Check(input, checks);

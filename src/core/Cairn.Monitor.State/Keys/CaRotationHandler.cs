@@ -31,8 +31,23 @@ internal static class CaRotationHandler
             return ChangeResult.Refused(ErrorCode.ConcurrentChange, "the list of trusted CAs was changed concurrently by another client");
         }
 
+        if (command.Abort && draft.FeatureLevel < FeatureGates.Administration)
+        {
+            return ChangeResult.Invalid(
+                ErrorCode.UpgradeRequired,
+                "cannot abort the CA rotation: a monitor is running an older release; finish the upgrade first (see 'cairn versions')");
+        }
+
         (bool isNextStep, string message) = existing switch
         {
+            { Next.IsEmpty: false } when command.Abort => (
+                requested.Current == existing.Current && requested.Previous.IsEmpty && requested.Next.IsEmpty,
+                "the CA rotation was aborted; the new CA is no longer trusted"),
+            { Previous.IsEmpty: false } when command.Abort => (
+                requested.Current == existing.Previous && requested.Next == existing.Current && requested.Previous.IsEmpty
+                    && requested.NextHasIssued,
+                "the old CA issues certificates again"),
+            _ when command.Abort => (false, ""),
             { Next.IsEmpty: false } => (
                 requested.Current == existing.Next && requested.Previous == existing.Current && requested.Next.IsEmpty,
                 "the new CA now issues certificates"),

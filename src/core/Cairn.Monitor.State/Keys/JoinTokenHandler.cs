@@ -80,13 +80,16 @@ internal static class JoinTokenHandler
                 "the join token is unknown, has already been used, has expired, or was revoked; create a new one with 'cairn auth token'");
         }
 
+        if (CertificateHandler.CheckRoom(draft, found.Entity, found.KeepExisting) is { } refusal)
+        {
+            return refusal;
+        }
+
         draft.Map =
             draft.Map with { Revocations = draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.Remove(found) } };
         return ChangeResult.Ok($"redeemed the join token for {found.Entity}") with
         {
-            Generation = found.KeepExisting
-                ? draft.Map.GetNextCertGeneration(found.Entity)
-                : KeyRevocationHandler.RevokeCertificates(draft, found.Entity),
+            Generation = CertificateHandler.Register(draft, found.Entity, found.KeepExisting, command.Certificate),
             RedeemedEntity = found.Entity,
         };
     }
@@ -117,7 +120,7 @@ internal static class JoinTokenHandler
 
         MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, token.CreatedBy).Mon);
         return caps.Allows(Access.All)
-            || (caps.CanAddOsds && KeyRevocationHandler.ParseOsdEntity(token.Entity) is { } id && map.GetOsd(id) is { } osd
+            || (caps.Has(Role.OsdHost) && KeyRevocationHandler.ParseOsdEntity(token.Entity) is { } id && map.GetOsd(id) is { } osd
                 && osd.UpFrom < osd.CreatedIn);
     }
 

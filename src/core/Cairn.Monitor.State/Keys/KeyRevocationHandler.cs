@@ -30,6 +30,7 @@ internal static partial class KeyRevocationHandler
             return "";
         }
 
+        draft.Certificates = draft.Certificates.Without(entity);
         if (CheckFeatureSupport(draft) is not null)
         {
             return $"; its certificates were not revoked because some OSDs are running an older release; after the upgrade, "
@@ -49,6 +50,7 @@ internal static partial class KeyRevocationHandler
             Revocations = draft.Map.Revocations with
             {
                 Generations = draft.Map.Revocations.Generations.SetItem(entity, oldest),
+                Keys = draft.Map.Revocations.Keys.Except(draft.Map.Revocations.Keys.Where(k => k.Entity == entity)),
                 // A token can be exchanged for a key, so it is revoked too.
                 JoinTokens = draft.Map.Revocations.JoinTokens.RemoveAll(i => i.Entity == entity || i.CreatedBy == entity),
             },
@@ -91,19 +93,11 @@ internal static partial class KeyRevocationHandler
         }
 
         // Handles exist only from FeatureGates.VolumeCatalog on, so older entries are applied as before.
-        if (!isConfirmed && draft.Volumes.HandleCounts.ContainsKey(entity))
+        if (!isConfirmed && ListOpenVolumes(draft, entity) is { } open)
         {
-            CatalogView view = new(draft.Map, draft.Volumes);
-            string[] open =
-            [
-                .. draft.Volumes.Sessions.Where(s => s.Key.Entity == entity).SelectMany(static s => s.Value).Distinct()
-                    .Select(key => draft.Volumes.Find(key)!)
-                    .SelectMany(v => v.LiveHandles.Where(h => h.Entity == entity).Select(h => $"{view.GetPath(v)} on {h.Client.Host}"))
-                    .Distinct(),
-            ];
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
-                $"{entity} has volumes open ({CatalogView.FormatList(open, open.Length)}), and I/O to them would block until a new "
+                $"{entity} has volumes open ({open}), and I/O to them would block until a new "
                 + "certificate is installed on each of those hosts; pass --yes-i-really-mean-it to confirm, "
                 + "or issue the certificate or token with --keep-old");
         }
@@ -119,9 +113,28 @@ internal static partial class KeyRevocationHandler
             : null;
     }
 
+    /// <summary>Lists the volumes that a client has open, with their hosts. Returns null if there are none.</summary>
+    public static string? ListOpenVolumes(Draft draft, string entity)
+    {
+        if (!draft.Volumes.HandleCounts.ContainsKey(entity))
+        {
+            return null;
+        }
+
+        CatalogView view = new(draft.Map, draft.Volumes);
+        string[] open =
+        [
+            .. draft.Volumes.Sessions.Where(s => s.Key.Entity == entity).SelectMany(static s => s.Value).Distinct()
+                .Select(key => draft.Volumes.Find(key)!)
+                .SelectMany(v => v.LiveHandles.Where(h => h.Entity == entity).Select(h => $"{view.GetPath(v)} on {h.Client.Host}"))
+                .Distinct(),
+        ];
+        return CatalogView.FormatList(open, open.Length);
+    }
+
     /// <summary>Returns the reason why an OSD cannot boot, or null. An OSD that would accept revoked certificates must not serve.</summary>
     public static string? GetBootRefusal(Draft draft, OsdId osd, uint featureLevel) =>
-        !draft.Map.Revocations.IsEmpty && featureLevel < FeatureGates.Operations
+        featureLevel < GetRequiredLevel(draft)
         ? $"{osd} is running an older release that does not support certificate revocation; upgrade it"
         : null;
 
@@ -131,7 +144,7 @@ internal static partial class KeyRevocationHandler
     /// </summary>
     public static void ResendRevocationList(Draft draft, OsdRecord before)
     {
-        if (!draft.Map.Revocations.IsEmpty && before.FeatureLevel < FeatureGates.Operations)
+        if (before.FeatureLevel < GetRequiredLevel(draft))
         {
             draft.Map = draft.Map with { Revocations = draft.Map.Revocations with { } };
         }
@@ -140,6 +153,10 @@ internal static partial class KeyRevocationHandler
     public static OsdId? ParseOsdEntity(string entity) => entity.StartsWith("osd.", StringComparison.Ordinal)
         ? new OsdId(int.Parse(entity.AsSpan("osd.".Length), CultureInfo.InvariantCulture))
         : null;
+
+    /// <summary>Returns the feature level that an OSD needs to enforce the revocation list.</summary>
+    private static uint GetRequiredLevel(Draft draft) =>
+        !draft.Map.Revocations.Keys.IsEmpty ? FeatureGates.Administration : !draft.Map.Revocations.IsEmpty ? FeatureGates.Operations : 0;
 
     [GeneratedRegex("^((client|mon)\\.[A-Za-z0-9_-]{1,64}|osd\\.(0|[1-9][0-9]{0,8}))\\z")]
     private static partial Regex EntityNamePattern();

@@ -27,6 +27,7 @@ internal static class ClusterLogRecorder
             Command = new CommandRecord
             {
                 Entity = Truncate(sender.Entity),
+                Via = Truncate(sender.Via),
                 Address = Truncate(sender.Address),
                 CommandLine = Truncate(sender.CommandLine),
                 Epoch = result.Epoch,

@@ -10,7 +10,8 @@ internal static class ClusterRecordMatcher
         && record.UnixMs >= filter.SinceUnixMs
         && (filter.UntilUnixMs == 0 || record.UnixMs < filter.UntilUnixMs)
         && IsOfKind(record, filter.Kind)
-        && (filter.Sender.Length == 0 || filter.Sender == record.Command?.Entity || filter.Sender == record.Command?.Address)
+        && (filter.Sender.Length == 0 || filter.Sender == record.Command?.Entity || filter.Sender == record.Command?.Address
+            || filter.Sender == record.Command?.Via)
         && (filter.Text.Length == 0 || GetSearchableFields(record).Any(t => t.Contains(filter.Text, StringComparison.OrdinalIgnoreCase)));
 
     private static bool IsOfKind(ClusterRecord record, RecordKind kind) => kind switch
@@ -22,7 +23,7 @@ internal static class ClusterRecordMatcher
 
     private static string[] GetSearchableFields(ClusterRecord record) => record switch
     {
-        { Command: { } command } => [command.Entity, command.Address, command.CommandLine],
+        { Command: { } command } => [command.Entity, command.Via, command.Address, command.CommandLine],
         { Health: { } health } => [health.Code, health.Summary],
         _ => [],
     };

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
@@ -63,15 +64,22 @@ public static class CommandFormatter
             + $"{command.HealthMute.Code}{FormatDuration(command.HealthMute.DurationMs)}{(command.HealthMute.Sticky ? " --sticky" : "")}",
         Action.HealthUnmute => $"health unmute {command.HealthUnmute.Code}",
         Action.CrashArchive => $"crash archive {(command.CrashArchive.Ids.Count == 0 ? "--all" : FormatList(command.CrashArchive.Ids))}",
-        Action.ConfigSet => $"config set {command.ConfigSet.Section} {command.ConfigSet.Name} {command.ConfigSet.Value}",
+        Action.ConfigSet =>
+            $"config set {command.ConfigSet.Section} {command.ConfigSet.Name} {UrlSecrets.Mask(command.ConfigSet.Value)}",
         Action.ConfigRemove => $"config rm {command.ConfigRemove.Section} {command.ConfigRemove.Name}",
         Action.AuthAdd => $"auth add {command.AuthAdd.Entity}{FormatCaps(command.AuthAdd.Caps)}",
         Action.AuthCaps => $"auth caps {command.AuthCaps.Entity}{FormatCaps(command.AuthCaps.Caps)}",
-        Action.AuthRemove => $"auth rm {command.AuthRemove.Entity}",
+        Action.AuthRemove => $"auth rm {command.AuthRemove.Entity}{FormatConfirmFlag(command.AuthRemove.Confirm)}",
+        Action.AuthIssue when command.AuthIssue is var issue => FormatIssue(issue.Certificate?.Entity, issue.KeepExisting, issue.Confirm),
+        Action.AuthCreateToken when command.AuthCreateToken is { IsIssue: true, Token: { } token } issue =>
+            FormatIssue(token.Entity, token.KeepExisting, issue.Confirm),
+        Action.AuthRenew => $"auth renew (as {command.AuthRenew.Certificate?.Entity})",
+        Action.AuthRevokeOne when command.AuthRevokeOne is var one => $"auth revoke {one.Entity} "
+            + $"--{(one.HasTokenId ? "token" : "certificate")} {one.TokenId | one.KeyId:x16}{FormatConfirmFlag(one.Confirm)}",
         Action.AuthRevoke => $"auth revoke {command.AuthRevoke.Entity}{FormatConfirmFlag(command.AuthRevoke.Confirm)}",
         Action.AuthCreateToken => $"auth token {command.AuthCreateToken.Token?.Entity}{FormatDuration(command.AuthCreateToken.DurationMs)}",
         Action.AuthRedeemToken => $"auth join (as {command.AuthRedeemToken.Entity})",
-        Action.AuthSetTrustedCas => "auth rotate-ca",
+        Action.AuthSetTrustedCas => command.AuthSetTrustedCas.Abort ? "auth rotate-ca --abort" : "auth rotate-ca",
         Action.MonAdd => $"mon {(command.MonAdd.IsMove ? "replace" : "add")} {command.MonAdd.Name} {command.MonAdd.Address}",
         Action.MonRemove => $"mon rm {command.MonRemove.Name}",
         _ => FormatNamespaceCommand(command, map) ?? CrushCommandFormatter.Format(command) ?? $"{command.ActionCase}",
@@ -116,6 +124,9 @@ public static class CommandFormatter
         + (ratios.HasNearfull ? $" --nearfull {FormatNumber(ratios.Nearfull)}" : "")
         + (ratios.HasBackfillfull ? $" --backfillfull {FormatNumber(ratios.Backfillfull)}" : "")
         + (ratios.HasFull ? $" --full {FormatNumber(ratios.Full)}" : "");
+
+    private static string FormatIssue(string? entity, bool keepsExisting, bool isConfirmed) =>
+        $"auth issue {entity}{(keepsExisting ? " --keep-old" : "")}{FormatConfirmFlag(isConfirmed)}";
 
     private static string FormatCaps(Capabilities? caps) => $" mon '{caps?.Mon}' osd '{caps?.Osd}'";
 

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using Cairn.Configuration;
+using Cairn.Hosting.Listening;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
@@ -136,9 +137,18 @@ public sealed class MetricsEndpoint(
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
-            kestrel.Limits.MaxConcurrentConnections = MaxConnections;
+            kestrel.Limits.MaxConcurrentConnections = 2 * MaxConnections; // A connection that was aborted still counts for a moment.
             kestrel.Limits.MaxRequestBodySize = 0;
-            kestrel.Listen(address, static listen => listen.Protocols = HttpProtocols.Http1);
+            kestrel.Listen(address, static listen =>
+            {
+                listen.Protocols = HttpProtocols.Http1;
+                AnonymousConnectionPool connections = new(MaxConnections);
+                listen.Use(next => async connection =>
+                {
+                    using IDisposable slot = connections.Add(connection.RemoteEndPoint, connection.Abort);
+                    await next(connection);
+                });
+            });
         });
         builder.Services.AddSingleton<IHostLifetime, NoopHostLifetime>();
         WebApplication server = builder.Build();

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Common;
 using Cairn.Configuration;
+using Cairn.Daemons;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
@@ -12,6 +13,7 @@ using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.State;
+using Cairn.Monitor.State.Applying;
 using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
@@ -33,13 +35,43 @@ internal sealed class CertificateIssuer(
     /// <summary>If a monitor needs longer than this to catch up, it leaves the token to another monitor.</summary>
     private static readonly TimeSpan MapTimeout = TimeSpan.FromSeconds(2);
 
-    public override Task<CertificateReply> Renew(RenewRequest request, ServerCallContext context)
+    private static readonly TimeSpan KeyCheckInterval = TimeSpan.FromSeconds(5);
+
+    /// <summary>A renewal does not need a quorum, so it waits only this long to be recorded.</summary>
+    private static readonly TimeSpan RecordTimeout = TimeSpan.FromSeconds(1);
+
+    /// <summary>Whether the key of the current CA was unreadable when it was last checked.</summary>
+    public bool LacksCaKey { get; private set; }
+
+    /// <summary>Keeps <see cref="LacksCaKey"/> up to date, so that its readers never wait for the disk.</summary>
+    public async Task WatchCaKeyAsync(CancellationToken stop)
+    {
+        using PeriodicTimer timer = new(KeyCheckInterval, time);
+        do
+        {
+            try
+            {
+                ClusterCa.Open(config.TlsDirectory, identity.TrustedCas.Current).Dispose();
+                LacksCaKey = false;
+            }
+            catch (IdentityException)
+            {
+                LacksCaKey = true;
+            }
+        }
+        while (await timer.WaitForNextTickAsync(stop));
+    }
+
+    public override async Task<CertificateReply> Renew(RenewRequest request, ServerCallContext context)
     {
         using X509Certificate2 old = ParseRequestField(
             "certificate", () => X509CertificateLoader.LoadCertificate(request.Certificate.Span));
         if (!identity.TrustedCas.IsIssuerOf(old, ignoreValidityPeriod: true, out _) || !Credential.TryRead(old, out Credential holder))
         {
-            throw CreateDeniedException(ErrorCode.CertificateUntrusted, "the certificate was not issued by this cluster's CA");
+            throw CreateDeniedException(
+                ErrorCode.CertificateUntrusted,
+                "the monitors do not trust this host's certificate, because it was not issued by the cluster's current CA; if the CA has "
+                + "been rotated, rejoin with a token from 'cairn auth token'");
         }
 
         if (holder.GetRevocationReason(feed.State.Map) is { } revocation)
@@ -58,7 +90,9 @@ internal sealed class CertificateIssuer(
         (ClusterCa ca, TrustedCas trustedCas) = OpenCaForRequest();
         using (ca)
         {
-            return Task.FromResult(CreateReply(ca.Reissue(old, time), trustedCas));
+            CertificateReply reply = CreateReply(ca.Reissue(old, time), trustedCas);
+            await TryRecordRenewalAsync(Describe(ca, holder, context), context.CancellationToken);
+            return reply;
         }
     }
 
@@ -70,7 +104,8 @@ internal sealed class CertificateIssuer(
         (ClusterCa ca, TrustedCas trustedCas) = OpenCaForRequest();
         using (ca)
         {
-            CommandResult result = await RedeemTokenAsync(request, claim, context.CancellationToken);
+            CertificateRecord certificate = Describe(ca, new Credential(default, KeyId: Credential.GetKeyId(key)), context);
+            CommandResult result = await RedeemTokenAsync(request, claim, certificate, context.CancellationToken);
             // A client may have used this ID for another command. Only the result of redeeming a token names an entity.
             if (result.Status != CommandStatus.Ok || result.RedeemedEntity != claim.Entity
                 || !EntityName.TryParse(claim.Entity, out EntityName name))
@@ -103,21 +138,36 @@ internal sealed class CertificateIssuer(
     }
 
     /// <summary>Returns the reason why the cluster must not use these CAs, or null if they are acceptable.</summary>
-    public static string? ValidateTrustedCas(Maps.Wire.TrustedCaList requested, EntityIdentity own)
+    public static (ErrorCode Code, string Message)? ValidateTrustedCas(AuthSetTrustedCas command, OsdMap map, EntityIdentity own)
     {
+        // The state machine checks the version again, so the list that is checked here is the one that will be replaced.
+        Maps.Wire.TrustedCaList requested = command.TrustedCas;
+        Maps.Wire.TrustedCaList? existing = map.Revocations.TrustedCas;
+        if (requested.Version != (existing?.Version ?? 0) + 1)
+        {
+            return (ErrorCode.ConcurrentChange, "the list of trusted CAs was changed concurrently by another client");
+        }
+
         try
         {
-            return TrustedCas.From(requested).IsIssuerOf(own.Certificate, ignoreValidityPeriod: false, out _)
-                ? null
-                : $"{own.Name} would no longer be trusted, because its certificate was issued by '{own.Certificate.Issuer}'";
+            TrustedCas before = existing is null ? own.TrustedCas : TrustedCas.From(existing);
+            TrustedCas after = TrustedCas.From(requested);
+            return after.Encode().Except(before.Encode()).Any() && !ClusterCa.IsSignedBy(before.Current, requested, command.Signature)
+                ? (ErrorCode.CertificateUntrusted,
+                    "the new CA was not signed with the key of the current CA; run 'cairn auth rotate-ca' of this release on a host that "
+                    + "has the CA key")
+                : after.IsIssuerOf(own.Certificate, ignoreValidityPeriod: false, out _) ? null
+                : (ErrorCode.CertificateInvalid,
+                    $"{own.Name} would no longer be trusted, because its certificate was issued by '{own.Certificate.Issuer}'");
         }
         catch (CryptographicException e)
         {
-            return $"invalid CA certificate: {e.Message}";
+            return (ErrorCode.CertificateInvalid, $"invalid CA certificate: {e.Message}");
         }
     }
 
-    private async Task<CommandResult> RedeemTokenAsync(RedeemRequest request, Claim claim, CancellationToken cancellationToken)
+    private async Task<CommandResult> RedeemTokenAsync(
+        RedeemRequest request, Claim claim, CertificateRecord certificate, CancellationToken cancellationToken)
     {
         using TimeoutSource timeout = new(MapTimeout, time, cancellationToken);
         try
@@ -139,10 +189,8 @@ internal sealed class CertificateIssuer(
                     "the token has already been used, has expired, or was revoked; create a new one with 'cairn auth token'");
             }
 
-            await using MonitorSession session = new(
-                [.. members.Members.Select(static m => m.Address)], identity, settings.Fsid, settings.ClientTimeout, NullLogger.Instance);
-            AuthRedeemToken redeem = new() { TokenHash = hash, Entity = claim.Entity, Hosts = { claim.Hosts } };
-            return await session.SubmitCommandAsync(new Command { Id = id, AuthRedeemToken = redeem }, cancellationToken);
+            AuthRedeemToken redeem = new() { TokenHash = hash, Entity = claim.Entity, Hosts = { claim.Hosts }, Certificate = certificate };
+            return await SubmitAsync(new Command { Id = id, AuthRedeemToken = redeem }, settings.ClientTimeout, cancellationToken);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
@@ -153,6 +201,34 @@ internal sealed class CertificateIssuer(
             throw CreateRpcException(StatusCode.Unavailable, e.Message);
         }
     }
+
+    /// <summary>Updates the list of certificates, at most once a day for each, because anyone who has seen one can renew it.</summary>
+    private async Task TryRecordRenewalAsync(CertificateRecord renewed, CancellationToken cancellationToken)
+    {
+        MonitorState state = feed.State;
+        if (state.ActiveFeatureLevel >= FeatureGates.Administration && renewed.IssuedUnixMs
+            > (state.Certificates.Find(renewed.Entity, renewed.KeyId)?.IssuedUnixMs ?? 0) + TimeSpan.MillisecondsPerDay)
+        {
+            try
+            {
+                await SubmitAsync(new Command { AuthRenew = new AuthRenew { Certificate = renewed } }, RecordTimeout, cancellationToken);
+            }
+            catch (MonitorException)
+            {
+                // The list keeps the earlier dates. The certificate is valid regardless.
+            }
+        }
+    }
+
+    private async Task<CommandResult> SubmitAsync(Command command, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        await using MonitorSession session =
+            new([.. members.Members.Select(static m => m.Address)], identity, settings.Fsid, timeout, NullLogger.Instance);
+        return await session.SubmitCommandAsync(command, cancellationToken);
+    }
+
+    private CertificateRecord Describe(ClusterCa ca, Credential holder, ServerCallContext context) =>
+        new(ca.Describe(holder, time)) { Address = context.GetPeerAddress() };
 
     /// <exception cref="IdentityException">This monitor does not have the key of the current CA.</exception>
     private (ClusterCa Ca, TrustedCas TrustedCas) OpenCa()

@@ -80,7 +80,7 @@ internal sealed class MonitorDaemon(
         MonitorDiskWatchdog disk = new(settings, ReportExitAsync, time);
         MonitorMetricsHandler? metricsHandler = null;
         MetricsEndpoint metrics = CreateMetricsEndpoint(() => metricsHandler!);
-        MonitorStatCollector statCollector = new(settings, identity, disk, metrics, clientLimiter.RejectionLog);
+        MonitorStatCollector statCollector = new(settings, identity, disk, metrics, clientLimiter.RejectionLog, issuer);
         MonStatRpcHandler monitors = new(node, feed, settings, members, leaders, clock, statCollector, historyGuard);
         ClockSkewTracker clocks = new(node, gateway, members, time);
         MonitorStatPoller statPoller = new(node, gateway, members, settingsProvider, statCollector, time);
@@ -120,7 +120,7 @@ internal sealed class MonitorDaemon(
             featureLevels.RunAsync, clocks.RunAsync, proposer.RunAsync, leaderTasks.RunAsync, balancer.RunAsync, autoscaler.RunAsync,
             statPoller.RunAsync, healthWatcher.RunAsync, mutes.RunAsync, metrics.RunAsync, directories.RunAsync,
             new CertificateRenewer(identity, issuer.RenewOwnCertificateAsync, _logger).RunAsync,
-            TrackRevocationsAsync,
+            TrackRevocationsAsync, issuer.WatchCaKeyAsync,
             stop => crashes.SendAsync(crashRpcHandler.SendToLeaderAsync, stop),
         ];
     }

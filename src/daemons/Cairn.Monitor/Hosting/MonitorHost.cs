@@ -102,10 +102,10 @@ internal static class MonitorHost
         StateFeed feed = app.Services.GetRequiredService<StateFeed>();
         app.RestrictAnonymousAccess("cairn.certificates.CertificateService");
         clientLimiter.HasCapabilities = peer =>
-            RpcAuthorizer.GetDenialReason(peer, feed.State.Map, Access.Read, static (caps, _) => caps.CanReadMaps) is null;
+            RpcAuthorizer.GetDenialReason(new RpcCaller(peer), feed.State.Map, Access.Read, static caps => caps.CanReadMaps) is null;
         // CRUSH maps and statistics need large requests.
-        clientLimiter.AllowsLargeRequests = peer =>
-            RpcAuthorizer.GetDenialReason(peer, feed.State.Map, Access.Read | Access.Write) is null;
+        clientLimiter.AllowsLargeRequests = peer => RpcAuthorizer.GetDenialReason(
+            new RpcCaller(peer), feed.State.Map, Access.Read | Access.Write, static caps => caps.Has(Role.Operator | Role.Gateway)) is null;
         app.Use(clientLimiter.ServeAsync);
         app.Use(LargeReplyLimiter.ServeAsync);
         app.MapGrpcService<MonitorRpcService>();

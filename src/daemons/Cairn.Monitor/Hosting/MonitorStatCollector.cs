@@ -2,6 +2,7 @@ using Cairn.Daemons.Metrics;
 using Cairn.Hosting;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.DataPlane;
+using Cairn.Monitor.Certificates;
 using Cairn.Security;
 
 namespace Cairn.Monitor.Hosting;
@@ -11,7 +12,8 @@ namespace Cairn.Monitor.Hosting;
 /// the background, so callers never wait for it.
 /// </summary>
 internal sealed class MonitorStatCollector(
-    MonitorSettings settings, EntityIdentity identity, MonitorDiskWatchdog disk, MetricsEndpoint metrics, RejectionLog rejectionLog)
+    MonitorSettings settings, EntityIdentity identity, MonitorDiskWatchdog disk, MetricsEndpoint metrics, RejectionLog rejectionLog,
+    CertificateIssuer issuer)
 {
     public MonitorStat Collect() => new()
     {
@@ -22,6 +24,7 @@ internal sealed class MonitorStatCollector(
         DataAvailableMinBytes = (ulong)settings.MinAvailableBytes,
         CertificateExpiryUnixMs = identity.ExpiresUnixMs,
         CaExpiryUnixMs = identity.CaExpiresUnixMs,
+        LacksCaKey = issuer.LacksCaKey,
         RejectionReasons = { rejectionLog.Reasons },
         Version = ReleaseVersion.Text,
         MetricsAddress = metrics.Address,

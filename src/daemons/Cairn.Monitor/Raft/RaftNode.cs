@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Daemons;
 using Cairn.Messaging;
 using Cairn.Monitor.State;
 using Cairn.Security;
@@ -132,7 +133,8 @@ internal sealed class RaftNode : IAsyncDisposable
         (int lower, int upper) = settings.GetElectionTimeoutRange(members);
         RaftMembershipStorage storage = new(peers.Keys);
         RaftTls tls = new(identity, settings.IsPeer);
-        RaftCluster.TcpConfiguration configuration = new(self)
+        RaftTransport transport = new(tls, new HandshakeLog("Raft", identity.Time, logs.CreateLogger("Cairn.Monitor")), identity.Time);
+        RaftCluster.CustomTransportConfiguration configuration = new(self, transport, transport)
         {
             ColdStart = false,
             Standby = settings.IsNew && peers.Count > 1,
@@ -143,12 +145,8 @@ internal sealed class RaftNode : IAsyncDisposable
             RequestTimeout = RequestTimeout,
             // An election waits up to twice this long for a hung monitor.
             ConnectTimeout = TimeSpan.FromMilliseconds(settings.ElectionTimeoutMs / 2),
-            // Silent unauthenticated peers are disconnected only after seconds, and the other monitors must not queue behind a few of them.
-            ServerBacklog = 1024,
-            GracefulShutdownTimeout = TimeSpan.FromSeconds(1),
             ConfigurationStorage = storage,
             LoggerFactory = logs,
-            SslOptions = tls.Options,
         };
         return new RaftNode(log, new RaftCluster(configuration) { AuditTrail = log }, machine, storage, peers, identity.Time) { Tls = tls };
     }

@@ -34,7 +34,7 @@ internal sealed class CommandRpcHandler(
 {
     /// <param name="caller">The sender, for the daemon log and the cluster log.</param>
     /// <param name="address">The sender's address, or empty if it is unknown.</param>
-    public async Task<CommandResult> SubmitAsync(Command command, EntityName caller, string address, CancellationToken cancellationToken)
+    public async Task<CommandResult> SubmitAsync(Command command, RpcCaller caller, string address, CancellationToken cancellationToken)
     {
         if (command.ConfigSet is { } set && ValidateOption(set) is { } error)
         {
@@ -42,12 +42,12 @@ internal sealed class CommandRpcHandler(
         }
 
         ResolveStoredNames(command);
-        RecordCaller(command, caller);
+        RecordCaller(command, caller.Name, address);
 
         // The first leader creates the cluster immediately. An earlier caller waits for that.
         await feed.WaitForEpochAsync(new Epoch(1), cancellationToken);
-        command = new Command(command) { Id = GetScopedId(feed.State, caller, command.Id) };
-        Sender sender = new() { Entity = caller.ToString(), Address = address };
+        command = new Command(command) { Id = GetScopedId(feed.State, caller.Name, command.Id) };
+        Sender sender = new() { Entity = caller.Name.ToString(), Via = caller.Via, Address = address };
         if (command.Volume is not null)
         {
             return await volumes.SubmitAsync(command, sender, cancellationToken);
@@ -67,10 +67,10 @@ internal sealed class CommandRpcHandler(
             return ChangeResult.Refused(membershipError.Code, membershipError.Message).ToWire();
         }
 
-        if (!isRetry && command.AuthSetTrustedCas?.TrustedCas is { } cas
-            && CertificateIssuer.ValidateTrustedCas(cas, identity) is { } caError)
+        if (!isRetry && command.AuthSetTrustedCas is { TrustedCas: not null } cas
+            && CertificateIssuer.ValidateTrustedCas(cas, feed.State.Map!, identity) is { } caError)
         {
-            return ChangeResult.Refused(ErrorCode.CertificateInvalid, caError).ToWire();
+            return ChangeResult.Refused(caError.Code, caError.Message).ToWire();
         }
 
         Change change = new() { Command = settings.Current.Pools.ApplyTo(command), Sender = sender };
@@ -100,7 +100,7 @@ internal sealed class CommandRpcHandler(
         return isKept ? id : ByteString.CopyFrom(SHA256.HashData([.. id.Span, .. Encoding.UTF8.GetBytes($"{caller}")]), 0, id.Length);
     }
 
-    private static void RecordCaller(Command command, EntityName caller)
+    private static void RecordCaller(Command command, EntityName caller, string address)
     {
         if (command.NamespaceAcquire is { } acquire && caller.Type == EntityType.Client)
         {
@@ -111,6 +111,9 @@ internal sealed class CommandRpcHandler(
         {
             token.CreatedBy = caller.ToString();
         }
+
+        command.OsdCreate?.CreatedBy = caller.ToString();
+        command.AuthIssue?.Certificate?.Address = address;
     }
 
     private async Task<bool> IsHealthCheckActiveAsync(string code, CancellationToken cancellationToken) =>

@@ -32,6 +32,9 @@ internal sealed class LeaderGateway(
     // not.
     private const string CallerGenerationHeader = "cairn-of-generation";
 
+    // This header contains the ID of the caller's key.
+    private const string CallerKeyHeader = "cairn-of-key";
+
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
 
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
@@ -42,7 +45,7 @@ internal sealed class LeaderGateway(
     public Func<string?> Advice { get; set; } = static () => null;
 
     /// <summary>Returns the original caller: the peer itself, or the entity whose request a monitor has forwarded.</summary>
-    public static EntityName GetCaller(ServerCallContext context) => GetCredential(context).Name;
+    public static RpcCaller GetCaller(ServerCallContext context) => new(GetCredential(context), context.GetClaimedUser());
 
     /// <summary>Returns the credential of the caller that <see cref="GetCaller"/> returns.</summary>
     public static Credential GetCredential(ServerCallContext context)
@@ -56,7 +59,8 @@ internal sealed class LeaderGateway(
 
         // An older monitor sends no generation. No key can be revoked while such a monitor is in the cluster.
         _ = uint.TryParse(context.RequestHeaders.GetValue(CallerGenerationHeader), CultureInfo.InvariantCulture, out uint generation);
-        return new Credential(originalCaller, generation);
+        _ = ulong.TryParse(context.RequestHeaders.GetValue(CallerKeyHeader), CultureInfo.InvariantCulture, out ulong keyId);
+        return new Credential(originalCaller, generation, keyId);
     }
 
     /// <summary>Returns the original caller's address, or an empty string if an older monitor forwarded the request.</summary>
@@ -223,9 +227,11 @@ internal sealed class LeaderGateway(
             {
                 { OnBehalfOfHeader, caller.Name.ToString() },
                 { CallerGenerationHeader, caller.Generation.ToString(CultureInfo.InvariantCulture) },
+                { CallerKeyHeader, caller.KeyId.ToString(CultureInfo.InvariantCulture) },
                 { CallerAddressHeader, GetCallerAddress(context) },
             };
-            return (true, await remote(GetClient(leader), new CallOptions(origin, deadline, end.Token)));
+            CallOptions options = new CallOptions(origin, deadline, end.Token).ForUser(context.GetClaimedUser()?.ToString());
+            return (true, await remote(GetClient(leader), options));
         }
         catch (RpcException e)
             when (e.StatusCode == StatusCode.Cancelled && leaderChange.IsCancellationRequested

@@ -5,7 +5,6 @@ using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.State;
-using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
 
@@ -20,7 +19,7 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
     private const int IncrementalBytesPerMessage = GrpcChannelFactory.MaxMessageBytes / 8;
 
     public async Task SubscribeAsync(
-        SubscribeMapsRequest request, Credential caller, IServerStreamWriter<MapUpdate> stream, CancellationToken cancellationToken)
+        SubscribeMapsRequest request, RpcCaller caller, IServerStreamWriter<MapUpdate> stream, CancellationToken cancellationToken)
     {
         RpcAuthorizer.RequireFsid(settings.Fsid, request.Fsid);
         Epoch have = new(request.HaveEpoch);

@@ -1,4 +1,5 @@
 using System.Threading.Channels;
+using Cairn.Common;
 using Cairn.Daemons;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
@@ -10,9 +11,9 @@ using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Wire;
 using Cairn.Monitor.Volumes;
-using Cairn.Security;
 using Grpc.Core;
 using Microsoft.Extensions.Hosting;
 using Status = Grpc.Core.Status;
@@ -44,16 +45,17 @@ internal sealed class MonitorRpcService(
     public override async Task<CommandResult> SubmitCommand(Command request, ServerCallContext context)
     {
         RpcAuthorizer.RequireNonOsd(context);
-        RpcAuthorizer.AuthorizeTokenRedemption(request, context);
-        if (request.Volume?.Heartbeat is not null && LeaderGateway.GetCredential(context) is var caller
-            && RpcAuthorizer.GetDenialReason(caller, feed.State.Map, Access.Read, static (caps, _) => caps.CanReadMaps) is { } denial)
+        RpcAuthorizer.RequireMonitorIfReserved(request, context);
+        RpcCaller caller = LeaderGateway.GetCaller(context);
+        if (request.Volume?.Heartbeat is not null
+            && RpcAuthorizer.GetDenialReason(caller, feed.State.Map, Access.Read, static caps => caps.CanReadMaps) is { } denial)
         {
             // The process still has its volumes open, and its I/O is blocked. The leader has to know both.
             return await leader.RouteToLeaderAsync<CommandResult>(
                 context,
                 _ =>
                 {
-                    volumes.RecordRejectedHeartbeat(caller.Name.ToString(), request.Volume, denial);
+                    volumes.RecordRejectedHeartbeat(caller.Credential.Name.ToString(), request.Volume, denial);
                     throw RpcAuthorizer.CreateDeniedException(caller, feed.State.Map, denial);
                 },
                 (client, options) => client.SubmitCommandAsync(request, options));
@@ -61,12 +63,11 @@ internal sealed class MonitorRpcService(
 
         await RequireAccessAsync(
             context,
-            RpcAuthorizer.GetRequiredAccess(request),
-            (caps, map) =>
-                RpcAuthorizer.IsAllowedByVolumesProfile(request, caps, map) || RpcAuthorizer.IsAllowedByOsdHostProfile(request, caps, map));
+            CommandPolicy.GetRequiredAccess(request),
+            caps => CommandPolicy.Allows(feed.State, caller.Name.ToString(), caps, request));
         CommandResult result = await leader.RouteToLeaderAsync(
             context,
-            token => commands.SubmitAsync(request, LeaderGateway.GetCaller(context), LeaderGateway.GetCallerAddress(context), token),
+            token => commands.SubmitAsync(request, caller, LeaderGateway.GetCallerAddress(context), token),
             (client, options) => client.SubmitCommandAsync(request, options));
         _replies.Reserve(context.GetHttpContext(), LeaderGateway.GetCaller(context), result.CalculateSize());
 
@@ -82,7 +83,8 @@ internal sealed class MonitorRpcService(
         await SendHeadersAsync(context);
         CancellationToken leaderless = leaders.LeaderlessToken;
         using CancellationTokenSource end = CreateStreamTokenSource(context, leaderless);
-        await RunStreamAsync(maps.SubscribeAsync(request, context.GetPeerCredential(), responseStream, end.Token), context, leaderless);
+        await RunStreamAsync(
+            maps.SubscribeAsync(request, LeaderGateway.GetCaller(context), responseStream, end.Token), context, leaderless);
     }
 
     public override async Task<MapUpdate> GetMaps(GetMapsRequest request, ServerCallContext context)
@@ -153,7 +155,7 @@ internal sealed class MonitorRpcService(
         await RequireAccessAsync(context, Access.None);
         return await leader.RouteToLeaderAsync(
             context,
-            token => crashes.HandleReportAsync(request, LeaderGateway.GetCaller(context), token),
+            token => crashes.HandleReportAsync(request, LeaderGateway.GetCaller(context).Name, token),
             (client, options) => client.ReportCrashAsync(request, options));
     }
 
@@ -214,8 +216,13 @@ internal sealed class MonitorRpcService(
     public override async Task<GetConfigReply> GetConfig(GetConfigRequest request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read);
-        return await leader.RouteToLeaderAsync(
+        GetConfigReply reply = await leader.RouteToLeaderAsync(
             context, token => status.GetConfigAsync(request.Entity, token), (client, options) => client.GetConfigAsync(request, options));
+        // Only daemons need the secrets in the values. The digest would allow guessing them.
+        return LeaderGateway.GetCaller(context).Name.Type != EntityType.Client ? reply : new GetConfigReply
+        {
+            Options = { reply.Options.Select(static o => new GetConfigReply.Types.Option(o) { Value = UrlSecrets.Mask(o.Value) }) },
+        };
     }
 
     public override async Task<ShowConfigReply> ShowConfig(ShowConfigRequest request, ServerCallContext context)
@@ -238,9 +245,19 @@ internal sealed class MonitorRpcService(
             context, safety.ListOperationsAsync, (client, options) => client.ListOperationsAsync(request, options));
     }
 
-    public override async Task<BackupReply> Backup(BackupRequest request, ServerCallContext context)
+    public override async Task<ListCertificatesReply> ListCertificates(ListCertificatesRequest request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read);
+        return await leader.TryQueryLeaderAsync(context, (client, options) => client.ListCertificatesAsync(request, options))
+            ?? new ListCertificatesReply
+            {
+                Certificates = { request.Entity.Length == 0 ? feed.State.Certificates.All : feed.State.Certificates.Of(request.Entity) },
+            };
+    }
+
+    public override async Task<BackupReply> Backup(BackupRequest request, ServerCallContext context)
+    {
+        await RequireAccessAsync(context, Access.Read | Access.Write);
         return await leader.RouteToLeaderAsync(context, backups.BackupAsync, (client, options) => client.BackupAsync(request, options));
     }
 
@@ -266,7 +283,7 @@ internal sealed class MonitorRpcService(
         try
         {
             await RunStreamAsync(
-                StreamEventsAsync(watcher, context.GetPeerCredential(), responseStream, end.Token), context, CancellationToken.None);
+                StreamEventsAsync(watcher, LeaderGateway.GetCaller(context), responseStream, end.Token), context, CancellationToken.None);
         }
         finally
         {
@@ -294,7 +311,11 @@ internal sealed class MonitorRpcService(
                 ?? feed.State.Crashes.Reports;
         foreach (CrashReport report in reports)
         {
-            await responseStream.WriteAsync(report, context.CancellationToken);
+            // Older releases logged the options with their secrets.
+            CrashReport masked = report.Clone();
+            masked.Log.Clear();
+            masked.Log.AddRange(report.Log.Select(UrlSecrets.Mask));
+            await responseStream.WriteAsync(masked, context.CancellationToken);
         }
     }
 
@@ -315,9 +336,9 @@ internal sealed class MonitorRpcService(
     /// <exception cref="RpcException">
     /// PermissionDenied, with the actual and required capabilities, or Unavailable if no leader responded.
     /// </exception>
-    private async Task RequireAccessAsync(ServerCallContext context, Access required, Func<MonCaps, OsdMap?, bool>? alternative = null)
+    private async Task RequireAccessAsync(ServerCallContext context, Access required, Func<MonCaps, bool>? alternative = null)
     {
-        if (RpcAuthorizer.GetDenialReason(LeaderGateway.GetCredential(context), feed.State.Map, required, alternative) is null)
+        if (RpcAuthorizer.GetDenialReason(LeaderGateway.GetCaller(context), feed.State.Map, required, alternative) is null)
         {
             return;
         }
@@ -325,9 +346,9 @@ internal sealed class MonitorRpcService(
         // Avoid Raft's read barrier, because it leaves a connection open to the leader. If that leader hung, an election would wait for it.
         ProbeReply newest = await ProbeLeaderAsync(context);
         await feed.WaitForEpochAsync(new Epoch(newest.Epoch), context.CancellationToken);
-        if (RpcAuthorizer.GetDenialReason(LeaderGateway.GetCredential(context), feed.State.Map, required, alternative) is { } reason)
+        if (RpcAuthorizer.GetDenialReason(LeaderGateway.GetCaller(context), feed.State.Map, required, alternative) is { } reason)
         {
-            throw RpcAuthorizer.CreateDeniedException(LeaderGateway.GetCredential(context), feed.State.Map, reason);
+            throw RpcAuthorizer.CreateDeniedException(LeaderGateway.GetCaller(context), feed.State.Map, reason);
         }
     }
 
@@ -341,7 +362,7 @@ internal sealed class MonitorRpcService(
             ErrorCode.UpgradeRequired.ToTrailers());
 
     private Task RequireMapAccessAsync(ServerCallContext context) =>
-        RequireAccessAsync(context, Access.Read, static (caps, _) => caps.CanReadMaps);
+        RequireAccessAsync(context, Access.Read, static caps => caps.CanReadMaps);
 
     /// <summary>Requires that the caller is the given OSD and is still in the map.</summary>
     private Task RequireOsdAsync(ServerCallContext context, int osd)
@@ -351,7 +372,7 @@ internal sealed class MonitorRpcService(
     }
 
     private static (string Name, long EndsUnixMs) GetCallerInfo(ServerCallContext context, long endsUnixMs) =>
-        (LeaderGateway.GetCaller(context).ToString(), endsUnixMs);
+        (LeaderGateway.GetCredential(context).Name.ToString(), endsUnixMs);
 
     private static async Task<T?> TryRunAsLeaderAsync<T>(Func<CancellationToken, Task<T>> asLeader, CancellationToken cancellationToken)
         where T : class
@@ -375,7 +396,7 @@ internal sealed class MonitorRpcService(
         static (client, options) => client.ProbeAsync(new ProbeRequest { Confirm = true }, options));
 
     private async Task StreamEventsAsync(
-        Channel<ClusterEvent> watcher, Credential caller, IServerStreamWriter<ClusterEvent> stream, CancellationToken cancellationToken)
+        Channel<ClusterEvent> watcher, RpcCaller caller, IServerStreamWriter<ClusterEvent> stream, CancellationToken cancellationToken)
     {
         await foreach (ClusterEvent item in watcher.Reader.ReadAllAsync(cancellationToken))
         {

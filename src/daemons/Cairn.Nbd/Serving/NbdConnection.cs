@@ -251,7 +251,7 @@ internal sealed class NbdConnection(
             },
             cancellationToken).ConfigureAwait(false);
         _channel = new TlsChannel(socket, stream);
-        _caller = new ClientPermissions(peer.Name.ToString(), peer.Generation);
+        _caller = new ClientPermissions(peer.Name.ToString(), peer.Generation, peer.KeyId);
         ticket.SetAuthenticated(PeerName.Of(peer));
     }
 

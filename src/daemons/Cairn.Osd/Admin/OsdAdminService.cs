@@ -53,7 +53,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override async Task<ScrubPgReply> ScrubPg(ScrubPgRequest request, ServerCallContext context)
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.Operator);
         long requestedAt = daemon.Clock.Now.UnixMs;
         await PostCommandAsync(new PgId(request.Pool, request.Seed), new ScrubCommand(request.Deep || request.Repair, request.Repair));
         return new ScrubPgReply { RequestedUnixMs = requestedAt };
@@ -61,7 +61,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override async Task<MarkUnfoundLostReply> MarkUnfoundLost(MarkUnfoundLostRequest request, ServerCallContext context)
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
         var pg = new PgId(request.Pool, request.Seed);
         int unfound = await QueryShardAsync(
             daemon.Shards.GetShard(pg), s => s.PlacementGroups.FirstOrDefault(g => g.Id == pg)?.Unfound.Count() ?? 0);
@@ -71,7 +71,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override async Task<ListOpsReply> ListOps(ListOpsRequest request, ServerCallContext context)
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
         long now = daemon.Clock.MonotonicMs;
         List<ListOpsReply.Types.Op> ops = request.History ? daemon.SlowOps.List() : [];
         foreach (Shard shard in request.History ? [] : daemon.Shards.All)
@@ -95,7 +95,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override async Task<ListInconsistentReply> ListInconsistent(ListInconsistentRequest request, ServerCallContext context)
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
         var pg = new PgId(request.Pool, request.Seed);
         IReadOnlyList<InconsistentObject>? found = await QueryShardAsync(
             daemon.Shards.GetShard(pg), s => s.PlacementGroups.FirstOrDefault(g => g.Id == pg && g.IsPrimary)?.Inconsistencies);
@@ -108,7 +108,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override async Task<QueryPgReply> QueryPg(QueryPgRequest request, ServerCallContext context)
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
         var pg = new PgId(request.Pool, request.Seed);
         PgStats? stats = daemon.Stats.Find(pg);
         List<string>? unfound = await QueryShardAsync(
@@ -144,7 +144,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override Task<ShowConfigReply> ShowConfig(ShowConfigRequest request, ServerCallContext context)
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
         return Task.FromResult(daemon.Config.Describe(request.All));
     }
 
@@ -152,11 +152,9 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     {
         // The leader stops the OSDs of an operation. Clients of older releases do that themselves.
         EntityName caller = context.GetPeerEntity();
-        if (caller.Type != EntityType.Monitor)
-        {
-            AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All);
-        }
-
+        string requester = caller.Type == EntityType.Monitor
+            ? caller.ToString()
+            : AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
         if (caller.IsOsd)
         {
             throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to stop other OSDs"));
@@ -167,7 +165,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             throw new RpcException(new Status(StatusCode.FailedPrecondition, $"this daemon is {daemon.Id}, not osd.{request.Osd}"));
         }
 
-        loggers.CreateLogger("Cairn.Osd").StopRequested(caller.ToString());
+        loggers.CreateLogger("Cairn.Osd").StopRequested(requester);
         lifetime.StopApplication();
         return Task.FromResult(new StopOsdReply());
     }
@@ -175,7 +173,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     public override async Task<ListDisksReply> ListDisks(ListDisksRequest request, ServerCallContext context)
     {
         // Listing wakes sleeping disks, and reveals all disks of the host.
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All);
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.Viewer);
         try
         {
             return await Task.Run(() => DiskInventory.ListViaHelper(DiskInventory.SocketPath, daemon.Fsid));
@@ -274,7 +272,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
         if (!isMonitor)
         {
-            AdminAuthorizer.RequireAccess(context, map, Access.Read);
+            AdminAuthorizer.RequireAccess(context, map, Access.Read, Role.Viewer);
         }
 
         return map;

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Hosting.Options;
@@ -77,7 +78,7 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
             _digest = reply.Digest;
             _options = _options.WithUpdatedOptions(ToKeyValuePairs(reply));
             WarnAboutOptions();
-            logger.OptionsApplied(string.Join(", ", reply.Options.Select(static o => $"{o.Name} = {o.Value}")));
+            logger.OptionsApplied(string.Join(", ", reply.Options.Select(static o => $"{o.Name} = {UrlSecrets.Mask(o.Value)}")));
             return true;
         }
         catch (MonitorException e)

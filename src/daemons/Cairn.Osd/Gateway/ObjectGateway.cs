@@ -38,6 +38,11 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
             throw new RpcException(new Status(StatusCode.InvalidArgument, "the request has no operation"));
         }
 
+        if (context.GetClaimedUser() is not null)
+        {
+            throw new RpcException(new Status(StatusCode.PermissionDenied, "objects cannot be accessed on behalf of another client"));
+        }
+
         long arrivedMs = daemon.Clock.MonotonicMs;
         uint reportedAgeMs = request.Op.AgeMs;
         request.Op.StartEpoch = daemon.Maps.Newest.Epoch.Value; // This stays the same if the loop below retries with a later map.

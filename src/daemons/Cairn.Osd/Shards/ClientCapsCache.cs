@@ -12,5 +12,5 @@ internal sealed class ClientCapsCache
     private readonly ConcurrentDictionary<Credential, ClientPermissions> _capsByCredential = new();
 
     public ClientPermissions Get(Credential credential) =>
-        _capsByCredential.GetOrAdd(credential, static h => new ClientPermissions(h.Name.ToString(), h.Generation));
+        _capsByCredential.GetOrAdd(credential, static h => new ClientPermissions(h.Name.ToString(), h.Generation, h.KeyId));
 }

@@ -3,6 +3,9 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Common;
 using Cairn.Security;
+using Google.Protobuf;
+using CertificateRecord = Cairn.Maps.Commands.CertificateRecord;
+using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
 
 namespace Cairn.Hosting.Certificates;
 
@@ -102,13 +105,14 @@ public sealed class ClusterCa : IDisposable
     }
 
     /// <summary>
-    /// Creates an in-memory identity that no map can have revoked. It lets the holder of the CA key act even if an attacker has revoked the
-    /// administrator's keys.
+    /// Creates a short-lived identity that no map can have revoked. It lets the holder of the CA key act even if an attacker has revoked
+    /// the administrator's keys.
     /// </summary>
     public EntityIdentity CreateEphemeralIdentity(EntityName entity, TrustedCas trusted, TimeProvider time)
     {
         using ECDsa key = GenerateKey();
-        using X509Certificate2 certificate = Sign(new Credential(entity, uint.MaxValue), new PublicKey(key), [], time);
+        using X509Certificate2 certificate = Sign(
+            new Credential(entity, uint.MaxValue).ToSubject(), new PublicKey(key), null, Credential.EphemeralValidity - ClockSkew, time);
         return EntityIdentity.CreateEphemeral(entity, certificate.CopyWithPrivateKey(key), trusted, time);
     }
 
@@ -130,16 +134,42 @@ public sealed class ClusterCa : IDisposable
             }
         }
 
-        return Sign(holder.ToSubject(), key, names.Build(), time);
+        return Sign(holder.ToSubject(), key, names.Build(), EntityLifetime, time);
     }
 
     /// <summary>Issues a certificate with the same content as this one, valid from now on.</summary>
     public X509Certificate2 Reissue(X509Certificate2 old, TimeProvider time) =>
-        Sign(old.SubjectName, old.PublicKey, old.Extensions[AlternativeNamesOid], time);
+        Sign(old.SubjectName, old.PublicKey, old.Extensions[AlternativeNamesOid], EntityLifetime, time);
+
+    /// <summary>Describes, for the monitors' list, the certificate that this CA would now issue for a key.</summary>
+    public CertificateRecord Describe(Credential holder, TimeProvider time) => new()
+    {
+        Entity = holder.Name.ToString(),
+        KeyId = holder.KeyId,
+        Generation = holder.Generation,
+        IssuedUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
+        ExpiresUnixMs = Math.Min(
+            (time.GetUtcNow() + EntityLifetime).ToUnixTimeMilliseconds(),
+            new DateTimeOffset(Certificate.NotAfter).ToUnixTimeMilliseconds()),
+    };
+
+    /// <summary>Signs a list of CAs, to prove that the holder of this CA's key has chosen them.</summary>
+    public ByteString Sign(TrustedCaList list)
+    {
+        using ECDsa key = Certificate.GetECDsaPrivateKey()!;
+        return ByteString.CopyFrom(key.SignData(list.ToByteArray(), HashAlgorithmName.SHA256));
+    }
+
+    /// <summary>Verifies the result of <see cref="Sign(TrustedCaList)"/>.</summary>
+    public static bool IsSignedBy(X509Certificate2 authority, TrustedCaList list, ByteString signature)
+    {
+        using ECDsa? key = authority.GetECDsaPublicKey();
+        return key is not null && key.VerifyData(list.ToByteArray(), signature.ToByteArray(), HashAlgorithmName.SHA256);
+    }
 
     public void Dispose() => Certificate.Dispose();
 
-    private X509Certificate2 Sign(X500DistinguishedName subject, PublicKey key, X509Extension? names, TimeProvider time)
+    private X509Certificate2 Sign(X500DistinguishedName subject, PublicKey key, X509Extension? names, TimeSpan lifetime, TimeProvider time)
     {
         CertificateRequest request = new(subject, key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, true));
@@ -159,7 +189,7 @@ public sealed class ClusterCa : IDisposable
                 ErrorCode.CertificateExpired, "the CA certificate has expired; run 'cairn auth renew-ca' to renew it");
         }
 
-        DateTimeOffset end = now + EntityLifetime;
+        DateTimeOffset end = now + lifetime;
         using ECDsa own = Certificate.GetECDsaPrivateKey()!;
         return request.Create(
             Certificate.SubjectName,

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Messaging.Wire;
 
@@ -60,7 +61,8 @@ public sealed class EffectiveConfig
             string next = GetValueText(AfterRestart, option);
             reply.Options.Add(new ShowConfigReply.Types.Option
             {
-                Name = option.Name, Value = value, Origin = Config.GetOrigin(option.Name), PendingValue = next == value ? "" : next,
+                Name = option.Name, Value = UrlSecrets.Mask(value), Origin = Config.GetOrigin(option.Name),
+                PendingValue = next == value ? "" : UrlSecrets.Mask(next),
             });
         }
 

@@ -60,7 +60,7 @@ public static class GrpcChannelFactory
         };
         return GrpcChannel.ForAddress($"https://{address}", new GrpcChannelOptions
         {
-            HttpHandler = handler,
+            HttpHandler = new ActAs.PathRewriter(handler),
             DisposeHttpClient = true,
             MaxReceiveMessageSize = MaxMessageBytes,
             MaxSendMessageSize = MaxMessageBytes,

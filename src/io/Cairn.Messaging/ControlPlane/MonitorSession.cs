@@ -40,6 +40,7 @@ public sealed class MonitorSession : IMonitorSession
     private readonly LogThrottle _divergenceLogThrottle = new();
     private volatile bool _hasResponse;
     private volatile bool _hasTriedRenewal;
+    private volatile bool _hasCheckedTrust;
     private long? _keyReadMs;
     private Task _subscription = Task.CompletedTask;
     private Task _renewals = Task.CompletedTask;
@@ -421,6 +422,7 @@ public sealed class MonitorSession : IMonitorSession
                 _ring.SwitchToNextMonitor(ended);
                 if (attempt % _ring.All.Count == 0)
                 {
+                    await ThrowIfUntrustedAsync(cancellationToken).ConfigureAwait(false);
                     await Task.Delay(backoff, Time, cancellationToken).ConfigureAwait(false);
                     backoff = GetNextBackoff(backoff);
                 }
@@ -450,6 +452,28 @@ public sealed class MonitorSession : IMonitorSession
         if (await _renewer.RenewIfDueAsync(cancellationToken).ConfigureAwait(false) is { } failure && _identity.IsExpired)
         {
             throw new MonitorException(failure.Status, $"{failure.Message}; {_identity.FormatValidityError()}", failure);
+        }
+    }
+
+    /// <summary>
+    /// Detects that this host missed the end of a CA rotation. It then still trusts the monitors, but they reject its certificate during
+    /// the TLS handshake, which looks as if they were down. Only a renewal, which needs no client certificate, returns the reason.
+    /// </summary>
+    private async Task ThrowIfUntrustedAsync(CancellationToken cancellationToken)
+    {
+        if (_hasCheckedTrust || _hasResponse || _identity.TrustedCas.All.Count == 1 || !MaintainsIdentity)
+        {
+            return;
+        }
+
+        try
+        {
+            await RenewCertificateAsync(cancellationToken).ConfigureAwait(false);
+            _hasCheckedTrust = true;
+        }
+        catch (MonitorException e) when (e.Code != ErrorCode.CertificateUntrusted)
+        {
+            _hasCheckedTrust = true; // The monitors are down, or have another problem that the call will report.
         }
     }
 

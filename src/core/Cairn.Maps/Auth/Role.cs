@@ -1,0 +1,23 @@
+namespace Cairn.Maps.Auth;
+
+/// <summary>The roles that capability profiles confer. <c>CommandPolicy</c> in Cairn.Monitor.State lists the commands of each.</summary>
+[Flags]
+public enum Role
+{
+    None = 0,
+
+    /// <summary>Reads the state of the cluster and of its daemons (<c>profile viewer</c>).</summary>
+    Viewer = 1,
+
+    /// <summary>Maintains disks and hosts, but cannot destroy data or grant access (<c>profile operator</c>). Includes Viewer.</summary>
+    Operator = 2,
+
+    /// <summary>Manages the objects, volumes and settings of a pool (<c>profile pool-owner pool=NAME</c>).</summary>
+    PoolOwner = 4,
+
+    /// <summary>Creates OSDs, and gets their certificates or releases them until they first boot (<c>profile osd-host</c>).</summary>
+    OsdHost = 8,
+
+    /// <summary>Acts for other clients (<c>profile gateway user=NAME</c>).</summary>
+    Gateway = 16,
+}

@@ -1,0 +1,137 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Threading.Channels;
+using Cairn.Daemons;
+using Cairn.Hosting.Listening;
+using Cairn.Linux;
+using Cairn.Messaging;
+using Microsoft.AspNetCore.Connections;
+
+namespace Cairn.Monitor.Raft;
+
+/// <summary>
+/// Opens and accepts Raft's connections, and passes them to DotNext once the peer has authenticated. DotNext's own TCP transport has the
+/// same wire format, but it accepts any number of connections, and stops listening for good when the process runs out of descriptors.
+/// </summary>
+internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider time) : IConnectionFactory, IConnectionListenerFactory
+{
+    /// <summary>The number of handshakes in progress. Each monitor needs one at a time.</summary>
+    public static readonly int MaxHandshakes = Math.Min(128, OpenFileLimit.Max / 16);
+
+    private const int Backlog = 1024;
+
+    private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(100);
+
+    private readonly AnonymousConnectionPool _handshakes = new(MaxHandshakes);
+
+    public async ValueTask<ConnectionContext> ConnectAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
+    {
+        Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
+        RaftConnection? connection = null;
+        try
+        {
+            await socket.ConnectAsync(endpoint, cancellationToken);
+            connection = new RaftConnection(socket);
+            await connection.Tls.AuthenticateAsClientAsync(tls.Options.ClientOptions, cancellationToken);
+            return connection;
+        }
+        catch
+        {
+            connection?.Dispose();
+            socket.Dispose();
+            throw;
+        }
+    }
+
+    public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
+    {
+        Socket socket = new(endpoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+        try
+        {
+            socket.Bind(endpoint);
+            socket.Listen(Backlog);
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+
+        Channel<ConnectionContext> authenticated = Channel.CreateUnbounded<ConnectionContext>();
+        _ = Task.Run(() => AcceptAllAsync(socket, authenticated.Writer), CancellationToken.None);
+        return ValueTask.FromResult<IConnectionListener>(new Listener(socket, endpoint, authenticated));
+    }
+
+    private async Task AcceptAllAsync(Socket listener, ChannelWriter<ConnectionContext> authenticated)
+    {
+        while (true)
+        {
+            try
+            {
+                _ = AuthenticateAsync(await listener.AcceptAsync(), authenticated);
+            }
+            catch (ObjectDisposedException)
+            {
+                return;
+            }
+            catch (SocketException e)
+            {
+                // The process is out of descriptors, or the listener was just closed.
+                if (e.SocketErrorCode != SocketError.OperationAborted)
+                {
+                    log.Write(null, e.Message);
+                }
+
+                await Task.Delay(AcceptRetryDelay, time);
+            }
+        }
+    }
+
+    private async Task AuthenticateAsync(Socket socket, ChannelWriter<ConnectionContext> authenticated)
+    {
+        RaftConnection? connection = null;
+        try
+        {
+            connection = new RaftConnection(socket);
+            using (_handshakes.Add(connection.RemoteEndPoint, socket.Dispose))
+            {
+                await Task.Yield(); // The handshake must not occupy the accept loop.
+                using TimeoutSource timeout = new(HandshakeTimeout, time, CancellationToken.None);
+                await connection.Tls.AuthenticateAsServerAsync(tls.Options.ServerOptions, timeout.Token);
+            }
+
+            if (authenticated.TryWrite(connection))
+            {
+                return;
+            }
+        }
+        catch (Exception e)
+        {
+            log.Write(connection?.RemoteEndPoint, e is OperationCanceledException ? "the TLS handshake timed out" : e.Message);
+        }
+
+        connection?.Dispose();
+        socket.Dispose();
+    }
+
+    private sealed class Listener(Socket socket, EndPoint endPoint, Channel<ConnectionContext> authenticated) : IConnectionListener
+    {
+        public EndPoint EndPoint => endPoint;
+
+        public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default) =>
+            await authenticated.Reader.ReadAsync(cancellationToken);
+
+        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => DisposeAsync();
+
+        public async ValueTask DisposeAsync()
+        {
+            socket.Dispose();
+            authenticated.Writer.TryComplete();
+            while (authenticated.Reader.TryRead(out ConnectionContext? connection))
+            {
+                await connection.DisposeAsync();
+            }
+        }
+    }
+}

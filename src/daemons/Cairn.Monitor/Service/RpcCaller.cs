@@ -1,0 +1,18 @@
+using Cairn.Common;
+using Cairn.Security;
+
+namespace Cairn.Monitor.Service;
+
+/// <summary>The origin of a call.</summary>
+/// <param name="Credential">The certificate with which the call was made.</param>
+/// <param name="User">The client that the certificate's holder acts for as a gateway, or null.</param>
+internal readonly record struct RpcCaller(Credential Credential, EntityName? User = null)
+{
+    /// <summary>The entity whose capabilities apply, and under whose name a command is logged.</summary>
+    public EntityName Name => User ?? Credential.Name;
+
+    /// <summary>The gateway's name, or an empty string if there is none.</summary>
+    public string Via => User is null ? "" : Credential.Name.ToString();
+
+    public override string ToString() => User is null ? Name.ToString() : $"{Name} via {Via}";
+}

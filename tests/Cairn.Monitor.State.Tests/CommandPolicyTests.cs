@@ -1,0 +1,111 @@
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Keys;
+using Google.Protobuf;
+using Google.Protobuf.Reflection;
+using Action = Cairn.Maps.Commands.Command.ActionOneofCase;
+
+namespace Cairn.Monitor.State.Tests;
+
+/// <summary>Tests which role can send which command.</summary>
+public sealed class CommandPolicyTests
+{
+    private const string Operator = "profile operator";
+    private const string Owner = "profile pool-owner pool=mine";
+
+    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+
+    private static IEnumerable<FieldDescriptor> Actions => Command.Descriptor.Oneofs[0].Fields;
+
+    [Fact]
+    public void Every_action_is_classified() =>
+        Assert.All(Actions, static action => Assert.NotNull(CommandPolicy.Classify((Action)action.FieldNumber)));
+
+    [Theory]
+    [InlineData("profile viewer")]
+    [InlineData("profile gateway user=client.*")]
+    public void Viewers_and_gateways_cannot_change_anything_themselves(string caps) =>
+        Assert.Equal([Action.Volume], Actions.Select(static a => Create(a)).Where(c => Allows(caps, c)).Select(static c => c.ActionCase));
+
+    [Fact]
+    public void An_operator_cannot_override_any_safety_check() => Assert.All(
+        Actions.SelectMany(static action => action.MessageType.Fields.InFieldNumberOrder()
+            .Where(static f => f.FieldType == FieldType.Bool && f.Name is "force" or "confirm" or "now").Select(f => Create(action, f))),
+        command => Assert.False(Allows(Operator, command)));
+
+    [Fact]
+    public void An_operator_maintains_disks_but_cannot_endanger_data_or_grant_access()
+    {
+        Command[] allowed =
+        [
+            new() { OsdOut = new() }, new() { OsdRemove = new() }, new() { CrushMove = new() }, new() { OsdMaintenance = new() },
+            new() { ConfigSet = new() { Name = "osd_max_backfills" } },
+        ];
+        Command[] denied =
+        [
+            new() { PoolRemove = new() }, new() { PoolSet = new() { Variable = "size" } }, new() { OsdLost = new() },
+            new() { CrushSetMap = new() }, new() { AuthCaps = new() }, new() { AuthCreateToken = new() }, new(),
+            new() { ConfigSet = new() { Name = "osd_pool_default_size" } },
+            new() { ConfigRemove = new() { Name = "osd_pool_default_size" } },
+        ];
+        Assert.All(allowed, command => Assert.True(Allows(Operator, command)));
+        Assert.All(denied, command => Assert.False(Allows(Operator, command)));
+    }
+
+    [Fact]
+    public void A_pool_owner_manages_its_own_pool_except_for_the_quota()
+    {
+        (long mine, long other) = (_world.CreatePool("mine").Pool, _world.CreatePool("other").Pool);
+        static Command Set(string pool, string variable) => new() { PoolSet = new() { Pool = pool, Variable = variable } };
+        static Command Snapshot(params long[] pools) =>
+            new() { SnapshotCreate = new() { Namespaces = { pools.Select(static p => new NamespaceName { Pool = p, Namespace = "n" }) } } };
+
+        Assert.All([Set("mine", "noscrub"), Snapshot(mine)], command => Assert.True(Allows(Owner, command)));
+        Assert.All(
+            [Set("mine", "quota_max_bytes"), Set("other", "noscrub"), Snapshot(mine, other), new() { PoolRemove = new() }],
+            command => Assert.False(Allows(Owner, command)));
+        Assert.Equal(VolumeAccess.Manage, MonCaps.Parse(Owner).GetVolumeAccess("mine", null));
+        Assert.Equal(VolumeAccess.None, MonCaps.Parse(Owner).GetVolumeAccess("other", null));
+        Assert.True(OsdCaps.Parse(Owner).Allows(Access.Read | Access.Write, "mine", "", "o"));
+        Assert.False(OsdCaps.Parse(Owner).Allows(Access.Read, "other", "", "o"));
+    }
+
+    [Theory]
+    [InlineData("client.test", true)]
+    [InlineData("client.admin", false)]
+    public void An_OSD_host_gets_tokens_only_for_OSDs_that_it_created(string creator, bool isAllowed)
+    {
+        _world.Command(new Command { OsdCreate = new() { Uuid = WireGuid.Write(World.GetUuid(3)), CreatedBy = creator } });
+        _world.State = MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.State));
+        Assert.Equal(isAllowed, Allows("profile osd-host", new() { AuthCreateToken = new() { Token = new() { Entity = "osd.3" } } }));
+    }
+
+    [Theory]
+    [InlineData("client.web-*", "client.web-alice", true)]
+    [InlineData("client.web-*", "client.bob", false)]
+    [InlineData("client.*", "client.admin", false)]
+    [InlineData("client.admin", "client.admin", true)]
+    public void A_gateway_acts_only_for_its_users_and_a_wildcard_excludes_administrators(string pattern, string user, bool isAllowed)
+    {
+        _world.Command(new Command { AuthAdd = new() { Entity = "client.gw", Caps = new() { Mon = $"profile gateway user={pattern}" } } });
+        Assert.Equal(isAllowed, MonCaps.GetActAsDenial(_world.Map, "client.gw", user) is null);
+    }
+
+    [Fact]
+    public void Roles_cannot_be_granted_while_an_older_monitor_runs() => ResultAssert.Is(
+        ErrorCode.UpgradeRequired,
+        new World(FeatureGates.Administration - 1)
+            .Command(new() { AuthAdd = new() { Entity = "client.a", Caps = new() { Mon = Operator } } }));
+
+    private bool Allows(string caps, Command command) => CommandPolicy.Allows(_world.State, "client.test", MonCaps.Parse(caps), command);
+
+    private static Command Create(FieldDescriptor action, FieldDescriptor? flag = null)
+    {
+        Command command = new();
+        IMessage body = action.MessageType.Parser.ParseFrom(ByteString.Empty);
+        flag?.Accessor.SetValue(body, true);
+        action.Accessor.SetValue(command, body);
+        return command;
+    }
+}
