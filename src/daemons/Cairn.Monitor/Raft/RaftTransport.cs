@@ -108,7 +108,11 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
         }
         catch (Exception e)
         {
-            log.Write(connection?.RemoteEndPoint, e is OperationCanceledException ? "the TLS handshake timed out" : e.Message);
+            log.Write(
+                connection?.RemoteEndPoint,
+                e is OperationCanceledException ? "the TLS handshake timed out"
+                : socket.SafeHandle.IsClosed ? "too many TLS handshakes are in progress"
+                : e.Message);
         }
 
         connection?.Dispose();
