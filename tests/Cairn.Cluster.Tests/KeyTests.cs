@@ -1,4 +1,5 @@
 using System.Security.Cryptography.X509Certificates;
+using Cairn.Admin;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Common;
@@ -182,6 +183,55 @@ public sealed class KeyTests
         await cluster.DevAsync("kill", "all");
         await cluster.DevAsync("start", "all");
         Assert.Equal([3], await pool.ReadAsync("o").WaitAsync(Hang.Limit));
+    }
+
+    [Fact]
+    public async Task Roles_gateways_single_revocations_and_an_aborted_CA_rotation_work_end_to_end()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
+        await cluster.CreatePoolAsync("p", size: 1, pgs: 1);
+        await using CairnAdmin admin = new(CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"));
+        string tls = admin.Auth.TlsDirectory;
+        await admin.Auth.AddClientAsync("client.gw", new("profile gateway user=client.web-*", "allow *"));
+        await admin.Auth.AddClientAsync("client.web-view", new("profile viewer"));
+        await admin.Auth.IssueAsync(new(EntityName.Client("gw"), []), new(tls));
+
+        // The OSD applies the user's rights, although the gateway itself has all.
+        await cluster.CairnAsync("osd", "ops", "0", "--id", "gw", "--as", "client.web-view");
+        foreach (string[] denied in (string[][])[["scrub", "1.0"], ["ls", "-p", "p"], ["auth", "issue", "client.x"], ["volume", "serve"]])
+        {
+            ProcessResult run = await cluster.TryCairnAsync([.. denied, "--id", "gw", "--as", "client.web-view"]);
+            ErrorAssert.Printed(ErrorCode.PermissionDenied, run.Error, "client.web-view");
+        }
+
+        await using CairnClient first = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(cluster.ConfPath, "client.gw"));
+        PoolContext pool = await first.OpenPoolAsync("p");
+        string away = Path.Combine(cluster.DataDirectory, "away");
+        await admin.Auth.IssueAsync(new(EntityName.Client("gw"), [], KeepOld: true), new(tls, away));
+        await admin.Auth.RevokeCertificateAsync(EntityName.Client("gw"), (await admin.Auth.GetClientAsync("client.gw")).Certificates[0].Id);
+        Assert.Equal([true, false], (await admin.Auth.GetClientAsync("client.gw")).Certificates.Select(static c => c.Revoked));
+        await Hang.UntilAsync(() => Task.FromResult(!first.Map.Revocations.Keys.IsEmpty));
+        await Assert.ThrowsAsync<CairnException>(() => pool.WriteFullAsync("o", "data"u8.ToArray()));
+
+        string original = TrustedCas.Read(tls).Current.Subject;
+        foreach (bool abort in (bool[])[false, false, true, true, false])
+        {
+            await (abort ? admin.Auth.AbortCaRotationAsync() : admin.Auth.RotateCaAsync());
+        }
+
+        Assert.Equal(original, TrustedCas.Read(tls).Current.Subject);
+        File.Copy(Path.Combine(tls, "ca.crt"), Path.Combine(away, "ca.crt"));
+        string[] listFromAway = ["pool", "ls", "--id", "gw", "-o", $"tls_dir={away}"];
+        await cluster.CairnAsync(listFromAway);
+
+        // That host misses the last two steps. It trusts the monitors, but they no longer trust it.
+        await cluster.CairnAsync("auth", "rotate-ca");
+        await cluster.CairnAsync("auth", "rotate-ca");
+        ErrorAssert.Printed(ErrorCode.CertificateUntrusted, (await cluster.TryCairnAsync(listFromAway)).Error, "rejoin");
+
+        await cluster.DevAsync("kill", "all");
+        ProcessResult offline = await cluster.TryCairnAsync("auth", "issue", "client.gw", "-o", "rados_mon_op_timeout=100ms");
+        ErrorAssert.Printed(ErrorCode.MonitorUnreachable, offline.Error, "--keep-old");
     }
 
     private static async Task<bool> HaveAllMonitorsCaughtUpAsync(CairnClient client)

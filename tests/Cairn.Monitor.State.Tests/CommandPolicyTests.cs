@@ -31,7 +31,8 @@ public sealed class CommandPolicyTests
     [Fact]
     public void An_operator_cannot_override_any_safety_check() => Assert.All(
         Actions.SelectMany(static action => action.MessageType.Fields.InFieldNumberOrder()
-            .Where(static f => f.FieldType == FieldType.Bool && f.Name is "force" or "confirm" or "now").Select(f => Create(action, f))),
+            .Where(static f => f.FieldType == FieldType.Bool && f.Name is "force" or "confirm" or "skip_drain")
+            .Select(f => Create(action, f))),
         // The state machine authorizes a volume command, by the access that is checked here.
         command => Assert.False(
             command.Volume is null ? Allows(Operator, command) : MonCaps.Parse(Operator).GetVolumeAccess("p", null) > VolumeAccess.Read));
@@ -42,6 +43,7 @@ public sealed class CommandPolicyTests
         Command[] allowed =
         [
             new() { OsdOut = new() }, new() { OsdRemove = new() }, new() { CrushMove = new() }, new() { OsdMaintenance = new() },
+            new() { OperationStart = new() }, new() { OperationCancel = new() },
             new() { ConfigSet = new() { Name = "osd_max_backfills" } },
         ];
         Command[] denied =

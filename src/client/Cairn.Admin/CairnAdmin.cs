@@ -14,6 +14,7 @@ using Cairn.Admin.Status;
 using Cairn.Admin.Support;
 using Cairn.Admin.Volumes;
 using Cairn.Client;
+using Cairn.Common;
 
 namespace Cairn.Admin;
 
@@ -30,6 +31,8 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <param name="options">The cluster and the client's identity.</param>
     /// <param name="notify">Receives warnings and progress messages for the user, such as that the monitors have no quorum.</param>
     public CairnAdmin(CairnClientOptions options, Action<string>? notify = null) => _connection = new(options, notify);
+
+    private CairnAdmin(MonitorConnection connection) => _connection = connection;
 
     /// <summary>Status, health, usage, the cluster log and crash reports.</summary>
     public ClusterAdmin Cluster => new(_connection);
@@ -69,6 +72,16 @@ public sealed class CairnAdmin : IAsyncDisposable
 
     /// <summary>Benchmarks.</summary>
     public BenchAdmin Bench => new(_connection);
+
+    /// <summary>
+    /// Returns an object that makes all calls on behalf of a user: the user's capabilities apply, and the cluster log names both clients.
+    /// This client needs the mon capability <c>profile gateway user=NAME</c>. Objects, volumes and the CA key cannot be accessed that way.
+    /// </summary>
+    /// <remarks>The result shares this object's connections. It is cheap, and does not need to be disposed.</remarks>
+    /// <param name="user">A client name, such as "client.alice".</param>
+    public CairnAdmin ActAs(string user) => EntityName.TryParse(user, out EntityName name) && name.Type == EntityType.Client
+        ? new(_connection.ActAs(user))
+        : throw new AdminException(ErrorCode.InvalidName, $"invalid user '{user}': expected client.NAME");
 
     /// <summary>Opens a pool for transferring files.</summary>
     /// <param name="nspace">The namespace within the pool.</param>

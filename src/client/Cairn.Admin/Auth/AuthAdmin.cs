@@ -3,6 +3,7 @@ using Cairn.Common;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using ListCertificatesReply = Cairn.Messaging.Wire.ListCertificatesReply;
 
 namespace Cairn.Admin.Auth;
 
@@ -91,7 +92,29 @@ public sealed class AuthAdmin
     /// <summary>Performs the next of the three steps of a CA rotation, and sends a notice about what to do before the next.</summary>
     /// <param name="confirm">Whether to proceed even if some daemons are not ready, and will be locked out.</param>
     public Task<CommandOutcome> RotateCaAsync(bool confirm = false, CancellationToken cancellationToken = default) =>
-        CaRotation.RunNextStepAsync(_monitors, confirm, cancellationToken);
+        CaRotation.RunStepAsync(_monitors, abort: false, confirm, cancellationToken);
+
+    /// <summary>Undoes the latest step of a CA rotation. After step 2, call it twice.</summary>
+    /// <inheritdoc cref="RotateCaAsync"/>
+    public Task<CommandOutcome> AbortCaRotationAsync(bool confirm = false, CancellationToken cancellationToken = default) =>
+        CaRotation.RunStepAsync(_monitors, abort: true, confirm, cancellationToken);
+
+    /// <summary>Revokes one certificate with its renewals, and the unused tokens that its entity has created.</summary>
+    /// <param name="id">See <see cref="CertificateInfo.Id"/>.</param>
+    /// <param name="confirm">See <see cref="CertificateRequest.Confirm"/>.</param>
+    public async Task<CommandOutcome> RevokeCertificateAsync(
+        EntityName entity, string id, bool confirm = false, CancellationToken cancellationToken = default) =>
+        !confirm && _monitors.Identity.Credential is var own && own.Name == entity && own.KeyId == ParseId(id)
+            ? throw new AdminException(
+                ErrorCode.ConfirmationRequired,
+                $"cannot revoke certificate {id}: you would lock yourself out; pass --yes-i-really-mean-it to proceed")
+            : await _monitors.ApplyAsync(
+                new() { AuthRevokeOne = new() { Entity = $"{entity}", KeyId = ParseId(id), Confirm = confirm } }, cancellationToken);
+
+    /// <summary>Revokes one unused join token.</summary>
+    /// <param name="id">See <see cref="JoinTokenInfo.Id"/>.</param>
+    public async Task<CommandOutcome> RevokeTokenAsync(EntityName entity, string id, CancellationToken cancellationToken = default) =>
+        await _monitors.ApplyAsync(new() { AuthRevokeOne = new() { Entity = $"{entity}", TokenId = ParseId(id) } }, cancellationToken);
 
     /// <summary>Adds a client. It also needs a certificate.</summary>
     public Task<CommandOutcome> AddClientAsync(string client, ClientCapabilities caps, CancellationToken cancellationToken = default) =>
@@ -105,26 +128,56 @@ public sealed class AuthAdmin
             cancellationToken);
 
     /// <summary>Removes a client's capabilities and revokes its certificates.</summary>
-    public Task<CommandOutcome> RemoveClientAsync(string client, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { AuthRemove = new() { Entity = client } }, cancellationToken);
+    /// <param name="confirm">Whether to proceed even if the client has volumes open.</param>
+    public Task<CommandOutcome> RemoveClientAsync(string client, bool confirm = false, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(new() { AuthRemove = new() { Entity = client, Confirm = confirm } }, cancellationToken);
 
-    /// <summary>Lists the clients by name.</summary>
-    public async Task<IReadOnlyList<ClientInfo>> ListClientsAsync(CancellationToken cancellationToken = default)
-    {
-        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        return
-        [
-            .. from name in map.Auth.Keys.Union([ClientCaps.Administrator]).Order(StringComparer.Ordinal)
-               let caps = ClientCaps.Get(map, name)
-               select new ClientInfo(name, caps.Mon, caps.Osd, map.Revocations.JoinTokens.Count(t => t.Entity == name)),
-        ];
-    }
+    /// <summary>Lists the clients by name. Daemons and unknown names are included if they have a certificate or a token.</summary>
+    public Task<IReadOnlyList<ClientInfo>> ListClientsAsync(CancellationToken cancellationToken = default) =>
+        ListAsync("", cancellationToken);
 
-    /// <summary>Gets one client.</summary>
+    /// <summary>Gets one client, or a daemon that has a certificate or a token.</summary>
     /// <exception cref="AdminException">It does not exist.</exception>
     public async Task<ClientInfo> GetClientAsync(string client, CancellationToken cancellationToken = default) =>
-        (await ListClientsAsync(cancellationToken)).FirstOrDefault(c => c.Entity == client)
+        (await ListAsync(client, cancellationToken)).FirstOrDefault(c => c.Entity == client)
         ?? throw new AdminException(ErrorCode.ClientNotFound, $"{client} does not exist");
+
+    private static ulong ParseId(string text) => CredentialIds.TryParse(text, out ulong id)
+        ? id
+        : throw new AdminException(ErrorCode.InvalidArgument, $"invalid ID '{text}': expected 16 hexadecimal digits from 'cairn auth ls'");
+
+    /// <param name="entity">The entity whose certificates are needed, or empty for all.</param>
+    private async Task<IReadOnlyList<ClientInfo>> ListAsync(string entity, CancellationToken cancellationToken)
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        ListCertificatesReply known = new();
+        try
+        {
+            known = await _monitors.CallAsync((m, call) => m.ListCertificatesAsync(new() { Entity = entity }, call), cancellationToken);
+        }
+        catch (AdminException e) when (e.Reason is ErrorCode.UpgradeRequired or ErrorCode.PermissionDenied)
+        {
+            _monitors.Notify($"certificates are not listed: {e.Message}");
+        }
+
+        // Tokens expire by the cluster clock, which lags behind the wall clock by the time in which no monitor was running.
+        long clockLagMs = map.Revocations.JoinTokens.IsEmpty
+            ? 0
+            : _monitors.Time.GetUtcNow().ToUnixTimeMilliseconds() - (await _monitors.GetMonStatAsync(cancellationToken)).ClockMs;
+        ILookup<string, JoinTokenInfo> tokens = map.Revocations.JoinTokens.ToLookup(
+            static t => t.Entity, t => new JoinTokenInfo(CredentialIds.Format(t.GetId()), t.CreatedBy, t.UntilMs + clockLagMs));
+        ILookup<string, CertificateInfo> certificates = known.Certificates.ToLookup(static c => c.Entity, c => new CertificateInfo(
+            CredentialIds.Format(c.KeyId), c.IssuedUnixMs, c.ExpiresUnixMs, c.Address,
+            map.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId)));
+        string[] names =
+            [ClientCaps.Administrator, .. map.Auth.Keys, .. tokens.Select(static g => g.Key), .. certificates.Select(static g => g.Key)];
+        return
+        [
+            .. from name in names.Distinct().Order(StringComparer.Ordinal)
+               let caps = ClientCaps.Get(map, name)
+               select new ClientInfo(name, caps.Mon, caps.Osd, [.. certificates[name]], [.. tokens[name]]),
+        ];
+    }
 
     /// <summary>An unknown name is usually a typo. It is not an error, because the monitors have not seen every certificate.</summary>
     private async Task WarnIfUnknownAsync(EntityName entity, CancellationToken cancellationToken)

@@ -12,6 +12,7 @@ using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
+using AuthSetTrustedCas = Cairn.Maps.Commands.AuthSetTrustedCas;
 using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
 
 namespace Cairn.Admin.Auth;
@@ -28,21 +29,51 @@ internal static class CaRotation
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
 
-    public static async Task<CommandOutcome> RunNextStepAsync(MonitorConnection monitors, bool confirm, CancellationToken cancellationToken)
+    /// <param name="abort">Whether to undo the latest step instead.</param>
+    public static async Task<CommandOutcome> RunStepAsync(
+        MonitorConnection monitors, bool abort, bool confirm, CancellationToken cancellationToken)
     {
+        monitors.ThrowIfActingForUser("use the CA key");
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
         TrustedCaList existing = map.Revocations.TrustedCas ?? new TrustedCaList();
         (TrustedCaList wanted, string nextStepHint) = existing switch
         {
+            { Next.IsEmpty: false } when abort => (
+                existing.NextHasIssued
+                    ? await KeepOnlyCurrentCaAsync(monitors, map, existing, confirm, cancellationToken)
+                    : new TrustedCaList { Current = existing.Current },
+                "The cluster uses only its previous CA."),
+            { Previous.IsEmpty: false } when abort => SwitchBack(monitors, existing),
+            _ when abort => throw new AdminException(ErrorCode.Refused, "cannot abort: no CA rotation is in progress"),
             { Next.IsEmpty: false } => await SwitchToNextCaAsync(monitors, map, existing, confirm, cancellationToken),
-            { Previous.IsEmpty: false } => await RetirePreviousCaAsync(monitors, map, existing, confirm, cancellationToken),
+            { Previous.IsEmpty: false } => (
+                await KeepOnlyCurrentCaAsync(monitors, map, existing, confirm, cancellationToken),
+                "Step 3 of 3 complete. Old certificates are now rejected; replace any that remain with 'cairn auth issue' or a token."),
             _ => AddNextCa(monitors, existing),
         };
         wanted.Version = existing.Version + 1;
-        CommandOutcome outcome = await monitors.ApplyAsync(new() { AuthSetTrustedCas = new() { TrustedCas = wanted } }, cancellationToken);
+        AuthSetTrustedCas command = new() { TrustedCas = wanted, Abort = abort };
+        if (existing is { Next.IsEmpty: true, Previous.IsEmpty: true })
+        {
+            using ClusterCa current = ClusterCa.Open(monitors.Config.TlsDirectory, monitors.Identity.TrustedCas.Current);
+            command.Signature = current.Sign(wanted);
+        }
+
+        CommandOutcome outcome = await monitors.ApplyAsync(new() { AuthSetTrustedCas = command }, cancellationToken);
         monitors.Identity.Update(null, TrustedCas.From(wanted));
         monitors.Notify(nextStepHint);
         return outcome;
+    }
+
+    /// <summary>Undoes step 2. Both CAs stay trusted, so nobody is locked out.</summary>
+    private static (TrustedCaList, string) SwitchBack(MonitorConnection monitors, TrustedCaList existing)
+    {
+        using X509Certificate2 previous = X509CertificateLoader.LoadCertificate(existing.Previous.Span);
+        ClusterCa.Open(monitors.Config.TlsDirectory, previous).Dispose(); // Without its key, the old CA could not issue certificates.
+        return (
+            new TrustedCaList { Current = existing.Previous, Next = existing.Current, NextHasIssued = true },
+            "Step 2 has been undone. Running daemons and clients are renewing their certificates. On hosts without a long-running client, "
+            + "run 'cairn auth renew' for each client. Then run this command again to remove the new CA.");
     }
 
     private static (TrustedCaList, string) AddNextCa(MonitorConnection monitors, TrustedCaList existing)
@@ -72,7 +103,7 @@ internal static class CaRotation
             + "run 'cairn auth renew' for each client. Then run this command again.");
     }
 
-    private static async Task<(TrustedCaList, string)> RetirePreviousCaAsync(
+    private static async Task<TrustedCaList> KeepOnlyCurrentCaAsync(
         MonitorConnection monitors, OsdMap map, TrustedCaList existing, bool isConfirmed, CancellationToken cancellationToken)
     {
         if (!monitors.Identity.IsIssuedByCurrentCa)
@@ -84,12 +115,11 @@ internal static class CaRotation
         if (!isConfirmed)
         {
             await WaitForDaemonsReadyAsync(
-                monitors, map, existing.Current, TrustedCas.From(wanted), "do not have a certificate from the new CA yet",
+                monitors, map, existing.Current, TrustedCas.From(wanted), "do not have a certificate from the issuing CA yet",
                 cancellationToken);
         }
 
-        return (wanted,
-            "Step 3 of 3 complete. Old certificates are now rejected; replace any that remain with 'cairn auth issue' or a join token.");
+        return wanted;
     }
 
     /// <summary>

@@ -1,4 +1,5 @@
 using System.Security.Authentication;
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Admin.Connection;
 using Cairn.Common;
@@ -31,10 +32,16 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
             return new IssuedCertificate($"{request.Entity}", target, RevokedPrevious: false, IsNew: false);
         }
 
-        bool? revokedLocally = await TryIssueLocallyAsync(options.TlsDirectory, target, cancellationToken);
+        if (options.Offline)
+        {
+            monitors.ThrowIfActingForUser("use the CA key");
+        }
+
+        // Signing with the CA key would bypass the capabilities of a gateway's user.
+        bool? revokedLocally = monitors.User is null ? await TryIssueLocallyAsync(options.TlsDirectory, target, cancellationToken) : null;
         if (revokedLocally is null)
         {
-            Token token = await JoinTokens.CreateAsync(monitors, request, TokenLifetime, cancellationToken);
+            Token token = await JoinTokens.CreateAsync(monitors, request, TokenLifetime, cancellationToken, isIssue: true);
             await JoinTokens.RedeemAsync(token, target, monitors.Time, cancellationToken);
         }
 
@@ -52,57 +59,78 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
             return null;
         }
 
-        uint? afterRevocation = null;
-        uint generation = Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(target, entity));
+        using ECDsa key = ClusterCa.GenerateKey();
+        Credential holder = new(entity, KeyId: Credential.GetKeyId(new PublicKey(key)));
+        (uint generation, bool hasRevoked) = (Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(target, entity)), false);
         if (!options.Offline)
         {
-            await using MonitorConnection monitorConnection =
+            await using MonitorConnection asCa =
                 monitors.WithIdentity(ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, monitors.Time));
-            ProbeReply[] replies = await ProbeMonitorsAsync(monitorConnection, cancellationToken);
-            if (replies.Any(static r => r is { HasLeader: true, Epoch: > 0 }))
+            ProbeReply[] replies = await ProbeMonitorsAsync(asCa, cancellationToken);
+            if (request.KeepOld && !replies.Any(static r => r is { HasLeader: true, Epoch: > 0 }))
             {
-                OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
-                if (monitorConnection.Identity.TrustedCas.Current.Subject != ca.Certificate.Subject)
-                {
-                    return null;
-                }
-
-                Directory.CreateDirectory(target); // If the directory cannot be created, fail before anything is revoked.
-                afterRevocation = await RevokeOldCertificatesAsync(monitorConnection, cancellationToken);
-                generation = afterRevocation ?? map.GetNextCertGeneration(entity.ToString());
+                generation = replies.Select(static r => r.Epoch).Append(generation).Max();
+                monitors.Notify("the monitors are unavailable; if they reject the new certificate as revoked, run this command again");
+            }
+            else if (await TryRegisterAsync(asCa, ca, holder, target, cancellationToken) is { } registered)
+            {
+                (generation, hasRevoked) = registered;
             }
             else
             {
-                generation = replies.Select(static r => r.Epoch).Append(generation).Max();
-                monitors.Notify(
-                    $"the previous certificates of {entity} were not revoked because "
-                    + $"{(replies.Length == 0 ? "no monitor responded" : "the monitors have no quorum")}; "
-                    + "if the new certificate is rejected as revoked, run this command again once the monitors are available");
+                return null;
             }
         }
 
-        ca.Issue(target, new Credential(entity, generation), monitors.Time, request.Hosts);
-        return afterRevocation is not null;
+        using X509Certificate2 certificate =
+            ca.Sign(holder with { Generation = generation }, new PublicKey(key), request.Hosts, monitors.Time);
+        PemFile.WriteIdentity(target, entity, key, certificate);
+        return hasRevoked;
     }
 
-    /// <returns>The generation for the new certificate, or null if nothing was revoked.</returns>
-    private async Task<uint?> RevokeOldCertificatesAsync(MonitorConnection monitorConnection, CancellationToken cancellationToken)
+    /// <summary>Registers the new certificate with the monitors, which revoke the previous ones unless they are kept.</summary>
+    /// <returns>Null if the cluster now uses another CA.</returns>
+    private async Task<(uint Generation, bool HasRevoked)?> TryRegisterAsync(
+        MonitorConnection asCa, ClusterCa ca, Credential holder, string target, CancellationToken cancellationToken)
     {
-        if (request.KeepOld)
+        try
         {
-            return null;
-        }
+            OsdMap map = await asCa.GetMapAsync(cancellationToken);
+            if (asCa.Identity.TrustedCas.Current.Subject != ca.Certificate.Subject)
+            {
+                return null;
+            }
 
-        AuthRevoke revoke = new() { Entity = request.Entity.ToString(), Confirm = request.Confirm };
-        CommandResult result = await monitorConnection.SubmitAsync(new Command { AuthRevoke = revoke }, cancellationToken);
-        if (result.Status == CommandStatus.Invalid)
+            Directory.CreateDirectory(target); // If the directory cannot be created, fail before anything is revoked.
+            AuthIssue issue =
+                new() { Certificate = ca.Describe(holder, monitors.Time), KeepExisting = request.KeepOld, Confirm = request.Confirm };
+            CommandResult result = await asCa.SubmitAsync(new() { AuthIssue = issue }, cancellationToken);
+            // INVALID means that some daemons run an older release. New hosts must be able to join during an upgrade.
+            if (result.Status == CommandStatus.Invalid && !request.KeepOld)
+            {
+                AuthRevoke revoke = new() { Entity = $"{holder.Name}", Confirm = request.Confirm };
+                result = await asCa.SubmitAsync(new() { AuthRevoke = revoke }, cancellationToken);
+                if (result.Status == CommandStatus.Invalid)
+                {
+                    monitors.Notify($"the previous certificates of {holder.Name} were not revoked: {result.Message}");
+                }
+            }
+
+            return result.Status switch
+            {
+                CommandStatus.Ok => (result.Generation, !request.KeepOld),
+                CommandStatus.Invalid => (map.GetNextCertGeneration($"{holder.Name}"), false),
+                _ => throw new AdminException(result.Code, result.Message),
+            };
+        }
+        catch (AdminException e) when (e.Reason == ErrorCode.MonitorUnreachable && !request.KeepOld)
         {
-            // The cluster still has daemons of an older release. New hosts must be able to join during an upgrade.
-            monitors.Notify($"the previous certificates of {revoke.Entity} were not revoked: {result.Message}");
-            return null;
+            throw new AdminException(
+                e.Reason,
+                $"no certificate was issued, because the previous ones of {holder.Name} cannot be revoked: {e.Message}. "
+                + "To issue one without revoking them, use --keep-old or --offline",
+                e);
         }
-
-        return result.Status == CommandStatus.Ok ? result.Generation : throw new AdminException(result.Code, result.Message);
     }
 
     /// <summary>Probes all monitors concurrently, and returns as soon as one reports a leader.</summary>
@@ -173,7 +201,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
             using X509Certificate2 old = X509CertificateLoader.LoadCertificateFromFile(Path.Combine(tlsDirectory, $"{entity}.crt"));
             return Credential.TryRead(old, out Credential holder) ? holder.Generation : 0;
         }
-        catch (Exception e) when (e is IOException or System.Security.Cryptography.CryptographicException)
+        catch (Exception e) when (e is IOException or CryptographicException)
         {
             return 0;
         }

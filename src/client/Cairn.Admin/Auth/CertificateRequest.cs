@@ -31,6 +31,18 @@ public sealed record JoinToken(string Entity, string Token);
 /// <summary>A client's capabilities for each service, such as "allow rw pool=backup". Empty means none.</summary>
 public sealed record ClientCapabilities(string Mon = "", string Osd = "");
 
-/// <summary>A client and its capabilities.</summary>
-/// <param name="OpenTokens">The number of unused join tokens for this client.</param>
-public sealed record ClientInfo(string Entity, string Mon, string Osd, int OpenTokens);
+/// <summary>A client with its capabilities, the certificates that the monitors know of, and its unused join tokens.</summary>
+public sealed record ClientInfo(
+    string Entity, string Mon, string Osd, IReadOnlyList<CertificateInfo> Certificates, IReadOnlyList<JoinTokenInfo> Tokens)
+{
+    /// <summary>The number of unused join tokens.</summary>
+    public int OpenTokens => Tokens.Count;
+}
+
+/// <summary>A certificate, as of its latest renewal.</summary>
+/// <param name="Id">Identifies its key, so it does not change when the certificate is renewed.</param>
+/// <param name="Address">The address from which it was requested.</param>
+public sealed record CertificateInfo(string Id, long IssuedUnixMs, long ExpiresUnixMs, string Address, bool Revoked);
+
+/// <summary>An unused join token. Its ID is not a secret.</summary>
+public sealed record JoinTokenInfo(string Id, string CreatedBy, long ExpiresUnixMs);

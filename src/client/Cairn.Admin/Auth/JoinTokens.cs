@@ -29,7 +29,8 @@ internal static class JoinTokens
 
     /// <summary>Generates a random join token and registers it with the monitors.</summary>
     public static async Task<Token> CreateAsync(
-        MonitorConnection monitors, CertificateRequest request, TimeSpan lifetime, CancellationToken cancellationToken)
+        MonitorConnection monitors, CertificateRequest request, TimeSpan lifetime, CancellationToken cancellationToken,
+        bool isIssue = false)
     {
         CairnConfig config = monitors.Config;
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
@@ -46,6 +47,7 @@ internal static class JoinTokens
             },
             DurationMs = (ulong)lifetime.TotalMilliseconds,
             Confirm = request.Confirm,
+            IsIssue = isIssue,
         };
         CommandResult result = await monitors.ExecuteCommandAsync(new() { AuthCreateToken = create }, cancellationToken);
         return new Token

@@ -84,7 +84,7 @@ public sealed class ConfigAdmin
         using GrpcChannel channel = GrpcChannelFactory.Create(HostPort.Parse(address), _monitors.Identity, EntityType.Monitor);
         try
         {
-            return await new MonitorService.MonitorServiceClient(channel).ShowConfigAsync(
+            return await new MonitorService.MonitorServiceClient(channel.ForUser(_monitors.User)).ShowConfigAsync(
                 request, deadline: _monitors.Time.GetDeadline(TimeSpan.FromSeconds(10)), cancellationToken: cancellationToken);
         }
         catch (RpcException e)

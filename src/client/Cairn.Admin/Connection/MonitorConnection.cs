@@ -31,20 +31,26 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     private QuorumWaitReporter? _waitReporter;
     private CairnClient? _client;
 
-    public CairnConfig Config => GetOrCreate(
+    /// <summary>The client on whose behalf all calls are made, or null.</summary>
+    public string? User { get; private init; }
+
+    public CairnConfig Config => Gateway?.Config ?? GetOrCreate(
         ref _config, () => options.Config ?? KnownOptions.LoadConfig(options.ConfigFile, options.Entity, options.GetOverrides()));
 
-    public EntityIdentity Identity => GetOrCreate(ref _identity, () => options.LoadIdentity(Config));
+    public EntityIdentity Identity => Gateway?.Identity ?? GetOrCreate(ref _identity, () => options.LoadIdentity(Config));
 
     public TimeProvider Time => options.Time;
 
     /// <inheritdoc cref="MonitorSession.Clients"/>
-    public IEnumerable<MonitorService.MonitorServiceClient> Clients => Session.Clients;
+    public IEnumerable<MonitorService.MonitorServiceClient> Clients => Session.GetClients(User);
 
     public QuorumWaitReporter Quorum => GetOrCreate(ref _waitReporter, () => new QuorumWaitReporter(this));
 
-    private MonitorSession Session =>
-        GetOrCreate(ref _session, () => new MonitorSession(Config, Identity, options.LoggerFactory.CreateLogger("Cairn.Admin")));
+    /// <summary>With a <see cref="User"/>: the connection that owns the identity and the session.</summary>
+    private MonitorConnection? Gateway { get; init; }
+
+    private MonitorSession Session => Gateway?.Session
+        ?? GetOrCreate(ref _session, () => new MonitorSession(Config, Identity, options.LoggerFactory.CreateLogger("Cairn.Admin")));
 
     /// <summary>Passes a warning or a progress message to the user.</summary>
     public void Notify(string message) => notify?.Invoke(message);
@@ -52,9 +58,28 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     /// <summary>Creates a connection to the same cluster with another identity, which it disposes.</summary>
     public MonitorConnection WithIdentity(EntityIdentity other) => new(options with { Config = Config }, notify, other);
 
+    /// <summary>Creates a view of this connection that makes all calls on behalf of a user.</summary>
+    public MonitorConnection ActAs(string user)
+    {
+        ThrowIfActingForUser("act for another client");
+        return new(options, notify) { User = user, Gateway = this };
+    }
+
+    /// <summary>Refuses an action for which the user's capabilities would not be checked.</summary>
+    public void ThrowIfActingForUser(string action)
+    {
+        if (User is not null)
+        {
+            throw new AdminException(ErrorCode.PermissionDenied, $"cannot {action} on behalf of {User}; use its own certificate");
+        }
+    }
+
     /// <summary>Connects a new client for the data path, which the caller disposes.</summary>
-    public Task<CairnClient> ConnectClientAsync(CancellationToken cancellationToken) =>
-        AwaitAsync(CairnClient.ConnectAsync(options with { Config = Config }, cancellationToken));
+    public Task<CairnClient> ConnectClientAsync(CancellationToken cancellationToken)
+    {
+        ThrowIfActingForUser("access objects or volumes");
+        return AwaitAsync(CairnClient.ConnectAsync(options with { Config = Config }, cancellationToken));
+    }
 
     /// <summary>Returns the shared client for the data path.</summary>
     public async Task<CairnClient> GetClientAsync(CancellationToken cancellationToken)
@@ -73,6 +98,7 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     /// <inheritdoc cref="MonitorSession.RenewCertificateAsync"/>
     public async Task RenewCertificateAsync(CancellationToken cancellationToken)
     {
+        ThrowIfActingForUser("renew a certificate");
         try
         {
             await Session.RenewCertificateAsync(cancellationToken);
@@ -85,7 +111,7 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
 
     /// <summary>Submits a command. The caller must check the result for a rejection.</summary>
     public Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken) =>
-        AwaitAsync(Session.SubmitCommandAsync(command, cancellationToken));
+        AwaitAsync(Session.SubmitCommandAsync(command, User, cancellationToken));
 
     /// <summary>Applies a change.</summary>
     /// <exception cref="AdminException">The cluster rejected the command. The message gives the reason.</exception>
@@ -166,17 +192,17 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     /// <inheritdoc cref="MonitorSession.CallAsync"/>
     public Task<T> CallAsync<T>(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellationToken) =>
-        AwaitAsync(Session.CallAsync(call, cancellationToken));
+        AwaitAsync(Session.CallAsync((m, sent) => call(m, sent.ForUser(User)), cancellationToken));
 
     /// <inheritdoc cref="MonitorSession.ReadStreamAsync"/>
     public Task<List<T>> ReadStreamAsync<T>(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken) =>
-        AwaitAsync(Session.ReadStreamAsync(call, cancellationToken));
+        AwaitAsync(Session.ReadStreamAsync((m, sent) => call(m, sent.ForUser(User)), cancellationToken));
 
     /// <inheritdoc cref="MonitorSession.OpenServerStreamAsync"/>
     public Task<(HostPort Monitor, AsyncServerStreamingCall<T> Stream)> OpenStreamAsync<T>(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call, CancellationToken cancellationToken) =>
-        AwaitAsync(Session.OpenServerStreamAsync(call, cancellationToken));
+        AwaitAsync(Session.OpenServerStreamAsync((m, sent) => call(m, sent.ForUser(User)), cancellationToken));
 
     /// <summary>Makes one call to an OSD.</summary>
     /// <exception cref="AdminException">The OSD does not exist, is down, or failed the call.</exception>

@@ -16,12 +16,13 @@ public sealed record LogRecord(
     internal static LogRecord From(ClusterRecord record) => new(
         record.Number,
         record.UnixMs,
-        record.Command is { } c ? new LoggedCommand(c.Entity, c.Address, c.CommandLine, c.Epoch) : null,
+        record.Command is { } c ? new LoggedCommand(c.Entity, c.Address, c.CommandLine, c.Epoch, c.Via) : null,
         record.Health is { } h ? new(h.Code, ClusterHealth.ToStatus(h.Severity), h.Summary, h.SinceUnixMs, h.IsFlapping) : null);
 }
 
 /// <summary>A command that succeeded, and who sent it.</summary>
-public sealed record LoggedCommand(string Entity, string Address, string CommandLine, uint Epoch);
+/// <param name="Via">The gateway that sent it on behalf of the entity, or empty if there was none.</param>
+public sealed record LoggedCommand(string Entity, string Address, string CommandLine, uint Epoch, string Via = "");
 
 /// <summary>A health check that failed, changed or cleared.</summary>
 /// <param name="Severity"><see cref="HealthStatus.Ok"/> means that the check has cleared.</param>

@@ -12,11 +12,13 @@ internal static partial class SecretRedactor
 
     public static string Redact(string text) =>
         UrlCredentialsRegex().Replace(
-            NamedSecretRegex().Replace(PrivateKeyRegex().Replace(text, Placeholder), $"${{name}}{Placeholder}"), $"://{Placeholder}@");
+            NamedSecretRegex().Replace(KeyOrTokenRegex().Replace(text, Placeholder), $"${{name}}{Placeholder}"), $"://{Placeholder}@");
 
     // If a key's end marker is missing, everything after its start is redacted.
-    [GeneratedRegex(@"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z)", RegexOptions.Singleline)]
-    private static partial Regex PrivateKeyRegex();
+    [GeneratedRegex(
+        @"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z)|cairn1\.[A-Za-z0-9_-]{32,}",
+        RegexOptions.Singleline)]
+    private static partial Regex KeyOrTokenRegex();
 
     // Matches "db_password = x" and "token: x", as well as "my_secret  x" as it appears in tables and the cluster log.
     [GeneratedRegex(

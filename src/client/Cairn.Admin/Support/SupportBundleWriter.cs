@@ -48,7 +48,8 @@ internal sealed class SupportBundleWriter : IDisposable
     {
         lock (_lock)
         {
-            _missing.Add($"{name}: {reason.Trim().ReplaceLineEndings(" ")}");
+            _missing.Add(
+                $"{name}: {(string.IsNullOrWhiteSpace(reason) ? "it failed without a message" : reason.Trim().ReplaceLineEndings(" "))}");
         }
     }
 

@@ -46,6 +46,7 @@ internal static class AuthCommands
     private static Parameter<ClientCapabilities?> Caps => Values(
         "caps",
         "Pairs of service and capability, for example: mon 'allow r' osd 'allow rw pool=backup'. Anything not listed is denied. "
+        + "The roles are mon 'profile viewer', mon 'profile operator', and 'profile pool-owner pool=NAME' for both services. "
         + "For volumes, give both services the same profile: 'profile volumes-read-only pool=vms' to read and export, "
         + "'profile volumes pool=vms' to also create, write and snapshot, or 'profile volumes-admin pool=vms' to also remove "
         + "snapshots, set limits and force changes. Append volume=NAME to restrict a profile to one existing volume.",
@@ -70,7 +71,9 @@ internal static class AuthCommands
         Define(
             "rotate-ca", "Perform the next step of the three-step online CA rotation. Requires the CA's private key.",
             Confirm("Proceed even if some daemons are not ready. Those daemons will be locked out until they are issued new certificates."),
-            (cli, confirm) => cli.ShowAsync(cli.Admin.Auth.RotateCaAsync(confirm, cli.Token))),
+            Flag("--abort", "Undo the latest step instead. After step 2, run this twice."),
+            (cli, confirm, abort) => cli.ShowAsync(
+                abort ? cli.Admin.Auth.AbortCaRotationAsync(confirm, cli.Token) : cli.Admin.Auth.RotateCaAsync(confirm, cli.Token))),
         Define(
             "issue", "Issue a certificate and key to an entity, and revoke its previous certificates.",
             Request, TlsDirectory,
@@ -105,8 +108,16 @@ internal static class AuthCommands
             cli => cli.ShowAsync(
                 cli.Admin.Auth.RenewAsync(cli.Token), static files => [$"renewed {files.TlsDirectory}/{files.Entity}.crt"])),
         Define(
-            "revoke", "Revoke all certificates and join tokens of an entity immediately. Capabilities are not removed.",
-            Entity, ConfirmLockout, (cli, entity, confirm) => cli.ShowAsync(cli.Admin.Auth.RevokeAsync(entity, confirm, cli.Token))),
+            "revoke", "Revoke all certificates and join tokens of an entity immediately, or a single one. Capabilities are not removed.",
+            Entity, Text("--certificate ID", "Revoke only this certificate (see 'cairn auth get')."),
+            Text("--token ID", "Revoke only this join token."), ConfirmLockout,
+            (cli, entity, certificate, token, confirm) => cli.ShowAsync((certificate, token) switch
+            {
+                (null, null) => cli.Admin.Auth.RevokeAsync(entity, confirm, cli.Token),
+                (_, null) => cli.Admin.Auth.RevokeCertificateAsync(entity, certificate, confirm, cli.Token),
+                (null, _) => cli.Admin.Auth.RevokeTokenAsync(entity, token, cli.Token),
+                _ => throw Usage("specify either --certificate or --token"),
+            })),
     ];
 
     private static Command[] Clients =>
@@ -117,14 +128,15 @@ internal static class AuthCommands
         Define(
             "caps", "Replace all capabilities of a client.",
             Client, Caps, (cli, client, caps) => cli.ShowAsync(cli.Admin.Auth.SetCapabilitiesAsync(client, caps!, cli.Token))),
-        Define("get", "Show a client's capabilities.", Client,
+        Define("get", "Show a client's capabilities, certificates and join tokens.", Client,
             (cli, client) => cli.ShowAsync(cli.Admin.Auth.GetClientAsync(client, cli.Token), Format)),
         Define(
-            "ls list", "List clients and their capabilities.",
+            "ls list", "List clients with their capabilities, certificates and join tokens.",
             cli => cli.ShowAsync(cli.Admin.Auth.ListClientsAsync(cli.Token), static all => all.SelectMany(c => Format(c)))),
         Define(
             "rm del", "Remove a client's capabilities and revoke its certificates.",
-            Client, (cli, client) => cli.ShowAsync(cli.Admin.Auth.RemoveClientAsync(client, cli.Token))),
+            Client, Confirm("Proceed even if the client has volumes open."),
+            (cli, client, confirm) => cli.ShowAsync(cli.Admin.Auth.RemoveClientAsync(client, confirm, cli.Token))),
     ];
 
     public static Command Create() =>
@@ -145,5 +157,9 @@ internal static class AuthCommands
         c.Mon.Length > 0 ? $"\tcaps: [mon] {c.Mon}" : null,
         c.Osd.Length > 0 ? $"\tcaps: [osd] {c.Osd}" : null,
         c.OpenTokens > 0 ? $"\ttokens: {c.OpenTokens} unused" : null,
-    }.OfType<string>();
+    }.OfType<string>().Concat(c.Tokens.Select(static t =>
+        $"\ttoken {t.Id}: created by {t.CreatedBy}, expires {FormatTimestamp(t.ExpiresUnixMs)}"))
+        .Concat(c.Certificates.Select(static k =>
+            $"\tcertificate {k.Id}: {(k.Revoked ? "revoked" : "valid")}, issued {FormatTimestamp(k.IssuedUnixMs)} to "
+            + $"{k.Address}, expires {FormatTimestamp(k.ExpiresUnixMs)}"));
 }

@@ -84,7 +84,8 @@ internal static class LogCommands
 
     private static string Format(LogRecord record) => record switch
     {
-        { Command: { } c } => $"    {c.Entity}{(c.Address.Length > 0 ? $" ({c.Address})" : "")}: {c.CommandLine}",
+        { Command: { } c } => $"    {c.Entity}{(c.Via.Length > 0 ? $" via {c.Via}" : "")}"
+            + $"{(c.Address.Length > 0 ? $" ({c.Address})" : "")}: {c.CommandLine}",
         { Health: { } h } => (h.Severity == HealthStatus.Ok
                 ? $"OK  {h.Code} cleared after {FormatDuration(TimeSpan.FromMilliseconds(record.UnixMs - h.SinceUnixMs))}"
                 : $"{FormatSeverity(h.Severity)} {h.Code}")

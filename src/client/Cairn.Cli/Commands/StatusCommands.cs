@@ -138,7 +138,8 @@ internal static class StatusCommands
     {
         using StringWriter output = new(), error = new();
         string[] args =
-            [.. words, "--conf", cli.ConfigFile, "--id", cli.ClientId, .. cli.Settings.SelectMany(static s => new[] { "-o", s })];
+            [.. words, "--conf", cli.ConfigFile, "--id", cli.ClientId, .. cli.Settings.SelectMany(static s => new[] { "-o", s }),
+                .. cli.User is null ? [] : new[] { "--as", cli.User }];
         return await CommandLine.RunAsync(args, output, error) == ExitCode.Success || output.GetStringBuilder().Length > 0
             ? output.ToString()
             : throw new AdminException(ErrorCode.Failed, error.ToString());

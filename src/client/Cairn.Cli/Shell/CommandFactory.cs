@@ -21,6 +21,12 @@ internal static class CommandFactory
             await using Invocation cli = new(parsed, cancellationToken);
             try
             {
+                // Some of these commands call on other programs, which would use their own identity.
+                if (cli.User is not null && command.Parents.Any(static group => group.Name is "volume" or "dev"))
+                {
+                    throw new AdminException(ErrorCode.PermissionDenied, $"cannot run this command on behalf of {cli.User}");
+                }
+
                 await run(cli);
                 return cli.HasFailed ? ExitCode.Failed : ExitCode.Success;
             }

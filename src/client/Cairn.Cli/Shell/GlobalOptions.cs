@@ -31,6 +31,13 @@ internal static class GlobalOptions
         DefaultValueFactory = _ => Environment.GetEnvironmentVariable("CAIRN_ID") is { Length: > 0 } id ? id : "admin",
     };
 
+    public static readonly Option<string?> As = new("--as")
+    {
+        Description = "Act for this client, with its capabilities. Requires the mon capability 'profile gateway user=CLIENT'.",
+        HelpName = "CLIENT",
+        Recursive = true,
+    };
+
     public static readonly Option<string[]> Set = new("--option", "-o")
     {
         Description = "Override a configuration option. Can be repeated.",
@@ -38,7 +45,7 @@ internal static class GlobalOptions
         Recursive = true,
     };
 
-    public static IEnumerable<Option> All => [Conf, Format, Id, Set];
+    public static IEnumerable<Option> All => [Conf, Format, Id, As, Set];
 
     private static OutputFormat AddError(System.CommandLine.Parsing.ArgumentResult result, string message)
     {

@@ -42,7 +42,11 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
 
     public string[] Settings => parsed.GetValue(GlobalOptions.Set) ?? [];
 
-    public CairnAdmin Admin => _admin ??= new CairnAdmin(
+    public string? User => parsed.GetValue(GlobalOptions.As);
+
+    public CairnAdmin Admin => User is null ? OwnAdmin : OwnAdmin.ActAs(User);
+
+    private CairnAdmin OwnAdmin => _admin ??= new CairnAdmin(
         new CairnClientOptions
         {
             Entity = $"client.{ClientId}",

@@ -31,6 +31,7 @@ public static class CommandPolicy
         Action.OsdCreate or Action.OsdDestroy or Action.OsdRemove => (Write, Role.Operator | Role.OsdHost),
 
         Action.OsdIn or Action.OsdOut or Action.OsdDown or Action.OsdReweight or Action.OsdPrimaryAffinity or Action.OsdMaintenance
+            or Action.OperationStart or Action.OperationCancel
             or Action.ChangeFlags or Action.HealthMute or Action.HealthUnmute or Action.CrashArchive
             or Action.ConfigSet or Action.ConfigRemove
             or Action.CrushAdd or Action.CrushCreateOrMove or Action.CrushMove or Action.CrushLink or Action.CrushRemove
@@ -77,6 +78,8 @@ public static class CommandPolicy
 
     private static bool OverridesSafetyCheck(Command command) => command
         is { OsdDestroy.Confirm: true } or { OsdRemove.Confirm: true } or { OsdMaintenance.Force: true }
+        or { OsdOut.Force: true } or { OsdDown.Force: true } or { OsdReweight.Force: true }
+        or { OperationStart.Force: true } or { OperationStart.SkipDrain: true } or { OperationCancel.Force: true }
         or { CrushAdd.Force: true } or { CrushCreateOrMove.Force: true } or { CrushMove.Force: true } or { CrushLink.Force: true }
         or { CrushRemove.Force: true } or { CrushReweight.Force: true } or { CrushReweightSubtree.Force: true }
         or { CrushReweightAll.Force: true } or { CrushSwapBuckets.Force: true } or { CrushSetDeviceClass.Force: true }

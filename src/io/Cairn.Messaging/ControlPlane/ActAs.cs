@@ -1,5 +1,6 @@
 using System.Net;
 using Grpc.Core;
+using Grpc.Core.Interceptors;
 
 namespace Cairn.Messaging.ControlPlane;
 
@@ -18,6 +19,11 @@ public static class ActAs
     /// <summary>Returns the options for a call on behalf of the user, or the same options if the user is null.</summary>
     public static CallOptions ForUser(this CallOptions options, string? user) =>
         user is null ? options : options.WithHeaders([.. options.Headers ?? [], new Metadata.Entry(Header, user)]);
+
+    /// <summary>Returns an invoker that makes all its calls on behalf of the user, unless that is null.</summary>
+    public static CallInvoker ForUser(this ChannelBase channel, string? user) => user is null
+        ? channel.CreateCallInvoker()
+        : channel.Intercept(headers => [.. headers, new Metadata.Entry(Header, user)]);
 
     /// <summary>Adds the prefix to the calls that have the header.</summary>
     internal sealed class PathRewriter(HttpMessageHandler inner) : DelegatingHandler(inner)

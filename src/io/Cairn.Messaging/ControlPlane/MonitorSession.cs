@@ -76,6 +76,10 @@ public sealed class MonitorSession : IMonitorSession
     /// <summary>A client for each monitor, for queries that a monitor can answer only about itself.</summary>
     public IEnumerable<MonitorService.MonitorServiceClient> Clients => _ring.All.Select(static m => m.Client);
 
+    /// <summary>Like <see cref="Clients"/>, but for calls on behalf of a user, unless that is null.</summary>
+    public IEnumerable<MonitorService.MonitorServiceClient> GetClients(string? user) =>
+        _ring.All.Select(m => new MonitorService.MonitorServiceClient(m.Channel.ForUser(user)));
+
     /// <summary>A monitor renews its own certificate, and applies maps to its identity before any session receives them.</summary>
     private bool MaintainsIdentity => _identity.Name.Type != EntityType.Monitor;
 
@@ -103,7 +107,11 @@ public sealed class MonitorSession : IMonitorSession
 
     /// <summary>Submits a command, assigning it an ID if it has none. The command is applied only once even if it is retried.</summary>
     /// <returns>The result, which may be a rejection.</returns>
-    public Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken)
+    public Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken) =>
+        SubmitCommandAsync(command, user: null, cancellationToken);
+
+    /// <summary>Submits a command on behalf of a user, unless that is null.</summary>
+    public Task<CommandResult> SubmitCommandAsync(Command command, string? user, CancellationToken cancellationToken)
     {
         Command sent = command;
         if (command.Id.IsEmpty)
@@ -113,7 +121,7 @@ public sealed class MonitorSession : IMonitorSession
             sent.Id = ByteString.CopyFrom(Guid.NewGuid().ToByteArray(bigEndian: true));
         }
 
-        return CallAsync((client, options) => client.SubmitCommandAsync(sent, options), cancellationToken);
+        return CallAsync((client, options) => client.SubmitCommandAsync(sent, options.ForUser(user)), cancellationToken);
     }
 
     /// <summary>Makes an idempotent call.</summary>
