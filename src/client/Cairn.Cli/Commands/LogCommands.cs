@@ -84,7 +84,8 @@ internal static class LogCommands
 
     private static string Format(LogRecord record) => record switch
     {
-        { Command: { } c } => $"    {c.Entity}{(c.Address.Length > 0 ? $" ({c.Address})" : "")}: {c.CommandLine}",
+        { Command: { } c } => $"    {c.Entity}{(c.Via.Length > 0 ? $" via {c.Via}" : "")}"
+            + $"{(c.Address.Length > 0 ? $" ({c.Address})" : "")}: {c.CommandLine}",
         { Osd: { } o } => $"{(o.Change is OsdChangeKind.Down or OsdChangeKind.Out or OsdChangeKind.Unplaced ? "WRN" : "   ")} osd.{o.Id} "
             + $"{Invocation.GetName(o.Change)}{(o.Host.Length > 0 ? $" on {o.Host}" : "")}: {o.Reason}",
         { Health: { Severity: HealthStatus.Ok, OmittedEpisodes: > 0 } h } => $"OK  {h.Code}: {FormatGap(h)}",

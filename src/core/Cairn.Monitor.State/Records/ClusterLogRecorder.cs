@@ -31,6 +31,7 @@ internal static class ClusterLogRecorder
             Command = new CommandRecord
             {
                 Entity = Truncate(sender.Entity),
+                Via = Truncate(sender.Via),
                 Address = Truncate(sender.Address),
                 CommandLine = Truncate(sender.CommandLine + created),
                 Epoch = result.Epoch,

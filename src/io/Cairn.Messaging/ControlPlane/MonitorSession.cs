@@ -41,6 +41,7 @@ public sealed class MonitorSession : IMonitorSession
     private readonly LogThrottle _divergenceLogThrottle = new();
     private volatile bool _hasTriedRenewal;
     private volatile MonitorSelector.Monitor? _lastResponder;
+    private volatile bool _hasCheckedTrust;
     private long? _keyReadMs;
     private Task _subscription = Task.CompletedTask;
     private Task _renewals = Task.CompletedTask;
@@ -79,6 +80,10 @@ public sealed class MonitorSession : IMonitorSession
     /// <summary>A client for each monitor, for queries that a monitor can answer only about itself.</summary>
     public IEnumerable<MonitorService.MonitorServiceClient> Clients => _ring.All.Select(static m => m.Client);
 
+    /// <summary>Like <see cref="Clients"/>, but for calls on behalf of a user, unless that is null.</summary>
+    public IEnumerable<MonitorService.MonitorServiceClient> GetClients(string? user) =>
+        _ring.All.Select(m => new MonitorService.MonitorServiceClient(m.Channel.ForUser(user)));
+
     /// <summary>A monitor renews its own certificate, and applies maps to its identity before any session receives them.</summary>
     private bool MaintainsIdentity => _identity.Name.Type != EntityType.Monitor;
 
@@ -106,7 +111,11 @@ public sealed class MonitorSession : IMonitorSession
 
     /// <summary>Submits a command, assigning it an ID if it has none. The command is applied only once even if it is retried.</summary>
     /// <returns>The result, which may be a rejection.</returns>
-    public Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken)
+    public Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken) =>
+        SubmitCommandAsync(command, user: null, cancellationToken);
+
+    /// <summary>Submits a command on behalf of a user, unless that is null.</summary>
+    public Task<CommandResult> SubmitCommandAsync(Command command, string? user, CancellationToken cancellationToken)
     {
         Command sent = command;
         if (command.Id.IsEmpty)
@@ -116,7 +125,7 @@ public sealed class MonitorSession : IMonitorSession
             sent.Id = ByteString.CopyFrom(Guid.NewGuid().ToByteArray(bigEndian: true));
         }
 
-        return CallAsync((client, options) => client.SubmitCommandAsync(sent, options), cancellationToken);
+        return CallAsync((client, options) => client.SubmitCommandAsync(sent, options.ForUser(user)), cancellationToken);
     }
 
     /// <summary>Makes an idempotent call.</summary>
@@ -458,6 +467,7 @@ public sealed class MonitorSession : IMonitorSession
                 _ring.SwitchToNextMonitor(ended);
                 if (attempt % _ring.All.Count == 0)
                 {
+                    await ThrowIfUntrustedAsync(cancellationToken).ConfigureAwait(false);
                     await Task.Delay(backoff, Time, cancellationToken).ConfigureAwait(false);
                     backoff = GetNextBackoff(backoff);
                 }
@@ -487,6 +497,28 @@ public sealed class MonitorSession : IMonitorSession
         if (await _renewer.RenewIfDueAsync(cancellationToken).ConfigureAwait(false) is { } failure && _identity.IsExpired)
         {
             throw new MonitorException(failure.Status, $"{failure.Message}; {_identity.FormatValidityError()}", failure);
+        }
+    }
+
+    /// <summary>
+    /// Detects that this host missed the end of a CA rotation. It then still trusts the monitors, but they reject its certificate during
+    /// the TLS handshake, which looks as if they were down. Only a renewal, which needs no client certificate, returns the reason.
+    /// </summary>
+    private async Task ThrowIfUntrustedAsync(CancellationToken cancellationToken)
+    {
+        if (_hasCheckedTrust || _hasResponse || _identity.TrustedCas.All.Count == 1 || !MaintainsIdentity)
+        {
+            return;
+        }
+
+        try
+        {
+            await RenewCertificateAsync(cancellationToken).ConfigureAwait(false);
+            _hasCheckedTrust = true;
+        }
+        catch (MonitorException e) when (e.Code != ErrorCode.CertificateUntrusted)
+        {
+            _hasCheckedTrust = true; // The monitors are down, or have another problem that the call will report.
         }
     }
 
