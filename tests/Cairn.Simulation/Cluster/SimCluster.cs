@@ -81,7 +81,8 @@ public sealed class SimCluster
         return client;
     }
 
-    public IMapSubscriber GetSubscriber(Address address) => address.Role == Role.Osd ? Osds[address.Number] : _clients[address.Number];
+    public IMapSubscriber GetSubscriber(Address address) =>
+        address.Role == Network.Role.Osd ? Osds[address.Number] : _clients[address.Number];
 
     public void Report(PgStats stats)
     {

@@ -55,8 +55,10 @@ public sealed class OperationAdmin
 
     /// <summary>Cancels an operation, or undoes a completed drain, and restores the weights of its OSDs. It starts no OSD.</summary>
     /// <param name="force">Whether to proceed even if its OSDs have been asked to stop and may still do so.</param>
-    public Task<CommandOutcome> CancelAsync(ulong id, bool force = false, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { OperationCancel = new() { Id = id, Force = force } }, cancellationToken);
+    public async Task<CommandOutcome> CancelAsync(ulong id, bool force = false, CancellationToken cancellationToken = default) =>
+        await (await GetAsync(id, cancellationToken) is { Type: OperationType.RotateCa, EndedUnixMs: 0 }
+            ? new Auth.AuthAdmin(_monitors).AbortCaRotationAsync(force, cancellationToken)
+            : _monitors.ApplyAsync(new() { OperationCancel = new() { Id = id, Force = force } }, cancellationToken));
 
     /// <summary>Waits until an operation has completed, and sends notices about its progress.</summary>
     /// <param name="timeout">Zero means no limit.</param>

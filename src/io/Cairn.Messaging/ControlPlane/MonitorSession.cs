@@ -506,7 +506,7 @@ public sealed class MonitorSession : IMonitorSession
     /// </summary>
     private async Task ThrowIfUntrustedAsync(CancellationToken cancellationToken)
     {
-        if (_hasCheckedTrust || _hasResponse || _identity.TrustedCas.All.Count == 1 || !MaintainsIdentity)
+        if (_hasCheckedTrust || _lastResponder is not null || _identity.TrustedCas.All.Count == 1 || !MaintainsIdentity)
         {
             return;
         }
