@@ -30,27 +30,35 @@ public sealed record LogRecord(
 public sealed record LoggedOsdChange(int Id, OsdChangeKind Change, string Host, string Reason, uint Epoch);
 
 /// <summary>What happened to an OSD.</summary>
+[JsonConverter(typeof(JsonStringEnumConverter<OsdChangeKind>))]
 public enum OsdChangeKind
 {
     /// <summary>The change is not known.</summary>
+    [JsonStringEnumMemberName("unknown")]
     Unknown,
 
     /// <summary>It was marked up.</summary>
+    [JsonStringEnumMemberName("up")]
     Up,
 
     /// <summary>It was marked down.</summary>
+    [JsonStringEnumMemberName("down")]
     Down,
 
     /// <summary>It was marked in.</summary>
+    [JsonStringEnumMemberName("in")]
     In,
 
     /// <summary>It was marked out.</summary>
+    [JsonStringEnumMemberName("out")]
     Out,
 
     /// <summary>It started, and was moved to its <c>crush_location</c>.</summary>
+    [JsonStringEnumMemberName("moved")]
     Moved,
 
     /// <summary>It started with a <c>crush_location</c> that cannot be applied.</summary>
+    [JsonStringEnumMemberName("unplaced")]
     Unplaced,
 }
 
