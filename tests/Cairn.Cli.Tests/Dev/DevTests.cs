@@ -6,7 +6,6 @@ using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Options;
-using Cairn.Messaging.ControlPlane;
 
 namespace Cairn.Cli.Tests.Dev;
 
@@ -50,7 +49,7 @@ public sealed class DevTests
             ca.Issue(tls, EntityName.Client("admin"), TimeProvider.System);
         }
 
-        MonitorException e = await Assert.ThrowsAsync<AdminException>(
+        AdminException e = await Assert.ThrowsAsync<AdminException>(
             () => new DevLauncher(null, TimeProvider.System).AddOsdAsync(cluster, CancellationToken.None));
         ErrorAssert.Is(ErrorCode.MonitorUnreachable, e);
         // Otherwise a retry would add the section twice, which is invalid.

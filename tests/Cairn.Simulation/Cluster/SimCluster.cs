@@ -9,6 +9,7 @@ using Cairn.Simulation.History;
 using Cairn.Simulation.Network;
 using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Time;
+using Role = Cairn.Simulation.Network.Role;
 
 namespace Cairn.Simulation.Cluster;
 
@@ -81,8 +82,7 @@ public sealed class SimCluster
         return client;
     }
 
-    public IMapSubscriber GetSubscriber(Address address) =>
-        address.Role == Network.Role.Osd ? Osds[address.Number] : _clients[address.Number];
+    public IMapSubscriber GetSubscriber(Address address) => address.Role == Role.Osd ? Osds[address.Number] : _clients[address.Number];
 
     public void Report(PgStats stats)
     {
