@@ -90,6 +90,17 @@ public sealed class VolumeCatalogTests
         Ok(_world.Remove("v"));
     }
 
+    [Fact]
+    public void Many_processes_of_one_client_expire_in_several_entries_without_delaying_other_clients()
+    {
+        Assert.All(Enumerable.Range(10, 300), i => Ok(_world.Open("v", new Caller((ulong)i, "host"), writable: false)));
+        Ok(_world.Open("v", AddReader(), writable: false));
+        _world.Advance(42);
+        Assert.Equal(Enumerable.Repeat(Caller.Admin.Entity, 100), _world["v"].LiveHandles.Select(static h => h.Entity));
+        _world.Advance(1);
+        Assert.Empty(_world["v"].LiveHandles);
+    }
+
     /// <summary>Clients could not reach it either, so their silence proves nothing.</summary>
     [Fact]
     public void A_leader_that_was_suspended_expires_no_handle()

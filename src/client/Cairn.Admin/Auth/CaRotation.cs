@@ -162,7 +162,7 @@ internal static class CaRotation
                 throw new AdminException(
                     ErrorCode.Unavailable,
                     $"some daemons are unreachable or {failureDescription} ({string.Join(", ", waiting.Select(static d => d.Name))}); "
-                    + "check their logs, "
+                        + "check their logs, "
                     + $"{OverrideHint}");
             }
         }

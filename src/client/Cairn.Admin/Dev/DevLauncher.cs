@@ -118,7 +118,7 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
             throw new AdminException(
                 ErrorCode.OsdNotFound,
                 $"cannot start {string.Join(", ", deadOsds.Select(o => o.Name))}: no longer in the cluster; "
-                + "run 'cairn dev add-osd' to add a new OSD");
+                    + "run 'cairn dev add-osd' to add a new OSD");
         }
 
         cluster = StartDaemons(cluster, osds);

@@ -160,7 +160,7 @@ public sealed class OsdManager
         return unconfirmed.Count == 0 ? added : throw new AdminException(
             ErrorCode.OutcomeUnknown,
             $"{added.Message}, but {string.Join(", ", unconfirmed)} did not acknowledge the change and may still accept the client's "
-            + "operations; run this command again, or mark those OSDs down");
+                + "operations; run this command again, or mark those OSDs down");
     }
 
     /// <summary>Removes a client from the blocklist.</summary>

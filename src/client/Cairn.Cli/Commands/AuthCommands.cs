@@ -91,8 +91,8 @@ internal static class AuthCommands
             Request, Duration("--ttl", "Lifetime of the token. Default: 1h.", "1h"),
             (cli, request, ttl) => cli.ShowAsync(cli.Admin.Auth.CreateTokenAsync(request, ttl, cli.Token), static token => [token.Token])),
         Define(
-            "join", "Generate a key on this host and obtain its certificate with a join token. Also writes a configuration file if none "
-            + "exists.",
+            "join",
+            "Generate a key on this host and obtain its certificate with a join token. Also writes a configuration file if none exists.",
             Text("token", "Token printed by 'cairn auth token', or - to read it from standard input."),
             async (cli, token) =>
             {

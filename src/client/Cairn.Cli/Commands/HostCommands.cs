@@ -32,8 +32,8 @@ internal static class HostCommands
         Group(
             "maintenance", "Manage maintenance mode, which allows a host to be taken offline without triggering rebalancing.",
             Define(
-                "enter", "Put a host into maintenance mode: check that it can be shut down safely, and prevent its OSDs from being marked "
-                + "out.",
+                "enter",
+                "Put a host into maintenance mode: check that it can be shut down safely, and prevent its OSDs from being marked out.",
                 Host, Force("Proceed even if PGs would become inactive or the monitors would lose quorum."),
                 (cli, host, force) => cli.ShowAsync(
                     cli.Admin.Hosts.EnterMaintenanceAsync(host, force, cli.Token),
@@ -42,7 +42,7 @@ internal static class HostCommands
             Define(
                 "exit", "Take a host out of maintenance mode after its OSDs are back up.",
                 Host, Force("Proceed even if some of the host's OSDs are down. Those OSDs will be marked out and their data recovered on "
-                + "other OSDs."),
+                    + "other OSDs."),
                 (cli, host, force) => cli.ShowAsync(cli.Admin.Hosts.ExitMaintenanceAsync(host, force, cli.Token)))),
         Define(
             "rm", "Drain a host's OSDs, stop and remove them when it is safe to do so, and remove the host from the CRUSH map.",

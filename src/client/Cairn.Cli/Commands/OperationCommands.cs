@@ -18,8 +18,8 @@ internal static class OperationCommands
                 $"To undo the drain, run 'cairn operation cancel {o.Id}'.",
             ])),
         Define(
-            "replace", "Prepare an OSD for disk replacement: drain it, then stop and destroy it when it is safe to do so. The OSD ID is "
-            + "kept.",
+            "replace",
+            "Prepare an OSD for disk replacement: drain it, then stop and destroy it when it is safe to do so. The OSD ID is kept.",
             Osd, Flag("--now", "Do not drain the OSD first. Its PGs are degraded until the new disk is backfilled."), Wait,
             (cli, osd, now, timeout) => RunAsync(cli, cli.Admin.Operations.ReplaceAsync(osd, now, cli.Token), timeout)),
         Define(

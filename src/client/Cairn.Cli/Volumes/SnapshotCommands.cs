@@ -45,8 +45,8 @@ internal static class SnapshotCommands
                 }
             }),
         Define(
-            "schedule", "Set or show a volume's snapshot schedule. The cluster creates snapshots automatically and removes them as they "
-            + "expire.",
+            "schedule",
+            "Set or show a volume's snapshot schedule. The cluster creates snapshots automatically and removes them as they expire.",
             VolumeCommands.Volume,
             Texts(
                 "rule",
@@ -99,8 +99,8 @@ internal static class SnapshotCommands
         });
 
     private static Command Clone => Define(
-        "clone", "Clone a snapshot into a new volume. The clone can be used immediately, and is flattened in the background while it is "
-        + "in use.",
+        "clone",
+        "Clone a snapshot into a new volume. The clone can be used immediately, and is flattened in the background while it is in use.",
         PathOf("snapshot", "Source snapshot, as POOL/NAME@SNAPSHOT.", hasSnapshot: true), PathOf("new", "Volume to create, as POOL/NAME."),
         (cli, source, to) => ChangeAsync(
             cli, source, async pool =>

@@ -32,7 +32,7 @@ public static class SafetyPolicy
         Action.OperationCancel => true,
         Action.MonRemove => false,
         Action.PoolRemove => c.PoolRemove.Confirm || c.PoolRemove.Force,
-        Action.PoolSet when c.PoolSet.Variable is "size" or "min_size" or "crush_rule" => c.PoolSet.Force,
+        Action.PoolSet when c.PoolSet.Variable is "min_size" or "crush_rule" => c.PoolSet.Force,
         Action.CrushAdd => c.CrushAdd.Force,
         Action.CrushCreateOrMove => c.CrushCreateOrMove.Force,
         Action.CrushMove => c.CrushMove.Force,
@@ -110,7 +110,7 @@ public static class SafetyPolicy
         }
     }
 
-    /// <summary>Counts the OSDs that CRUSH selects for each PG once all OSDs that can come back have done so.</summary>
+    /// <summary>Returns the OSDs that CRUSH selects for each PG once all OSDs that can come back have done so.</summary>
     internal static Func<PgId, OsdId[]> GetEventualPlacement(OsdMap map)
     {
         OsdMap recovered = map with { Osds = [.. map.Osds.Select(static o => o is null ? null : o with { Up = !o.Destroyed })] };

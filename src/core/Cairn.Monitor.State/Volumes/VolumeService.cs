@@ -27,6 +27,9 @@ public sealed class VolumeService
     /// <summary>A page of a listing ends once it reaches this size. Labels and ancestors can make a single entry very large.</summary>
     private const int PageBytes = 256 << 10;
 
+    /// <summary>Bounds the volumes on which one entity's handles expire in one entry, during which no other command is applied.</summary>
+    private const int MaxExpiriesPerTick = 200;
+
     private const int MaxReasonLength = 300;
     private const int MaxHeartbeatBytes = 1 << 20;
 
@@ -138,12 +141,15 @@ public sealed class VolumeService
         List<Change> changes = CatalogLoader.CanEnable(state.Map!, state.ActiveFeatureLevel, state.GetOsdRecord)
             ? [new Change { CatalogEnable = new CatalogEnable() }]
             : [];
-        foreach (VolumeSession session in state.Volumes.Sessions.Keys)
+        Dictionary<string, int> expiring = [];
+        foreach ((VolumeSession session, var volumes) in state.Volumes.Sessions)
         {
             _sessions.TryAdd(session, (nowMs, []));
             long silentMs = nowMs - _sessions[session].SeenMs;
-            if (silentMs > (runners.Contains(session) ? JobTimeoutMs : SessionTimeoutMs))
+            if (silentMs > (runners.Contains(session) ? JobTimeoutMs : SessionTimeoutMs)
+                && expiring.GetValueOrDefault(session.Entity) is < MaxExpiriesPerTick and var count)
             {
+                expiring[session.Entity] = count + volumes.Count;
                 HandlesExpired expired = new() { Entity = session.Entity, Client = session.Client };
                 expired.JobsOnly = silentMs <= SessionTimeoutMs;
                 changes.Add(new Change { HandlesExpired = expired });
