@@ -27,8 +27,8 @@ public sealed class AuthTests(SharedCluster shared)
             ErrorCode.PermissionDenied, await GetErrorAsync(cluster, "put", "-p", "backups", file), "client.backup", "'allow r'");
 
         await cluster.CairnAsync("auth", "add", "client.backup", "mon", "allow r", "osd", "allow rw pool=backups");
-        Assert.Equal(
-            "client.backup\n\tcaps: [mon] allow r\n\tcaps: [osd] allow rw pool=backups",
+        Assert.Matches(
+            @"^client\.backup\n\tcaps: \[mon] allow r\n\tcaps: \[osd] allow rw pool=backups\n\tcertificate [0-9a-f]{16}: valid, .*$",
             (await cluster.CairnAsync("auth", "get", "client.backup")).Trim());
         await cluster.CairnAsync(["put", "-p", "backups", file, "copy", .. AsBackup]);
         Assert.Equal("copy", (await cluster.CairnAsync(["ls", "-p", "backups", .. AsBackup])).Trim());

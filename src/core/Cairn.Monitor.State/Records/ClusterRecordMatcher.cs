@@ -56,7 +56,8 @@ internal static class ClusterRecordMatcher
 
     private static string[] GetSearchableFields(ClusterRecord record) => record switch
     {
-        { Command: { } command } => [command.Entity, command.Via, command.Address, command.CommandLine, .. GetOsdNames(command.CommandLine)],
+        { Command: { } command } =>
+            [command.Entity, command.Via, command.Address, command.CommandLine, .. GetOsdNames(command.CommandLine)],
         { Osd: { } osd } => [$"osd.{osd.Osd} {osd.Change}", osd.Host, osd.Reason],
         { Health: { } health } => [health.Code, health.Summary],
         _ => [],

@@ -69,7 +69,7 @@ internal sealed class MonitorRpcService(
             context,
             token => commands.SubmitAsync(request, caller, LeaderGateway.GetCallerAddress(context), token),
             (client, options) => client.SubmitCommandAsync(request, options));
-        _replies.Reserve(context.GetHttpContext(), caller.Name, result.CalculateSize());
+        _replies.Reserve(context.GetHttpContext(), caller.Credential.Name, result.CalculateSize());
 
         // Wait for the map, so that the caller's next request to this monitor sees the change.
         await feed.WaitForEpochAsync(new Epoch(result.Epoch), context.CancellationToken);
