@@ -78,7 +78,7 @@ public sealed class CommandLineTests
             "cairn.conf",
             "[global]\nfsid = 00000000-0000-0000-0000-000000000001\nmon_host = 127.0.0.1:1\nrados_mon_op_timeout = 300ms\n");
         Assert.Equal(ExitCode.Success, (await RunAsync($"--conf {conf} auth init 00000000-0000-0000-0000-000000000001")).Code);
-        Assert.Equal(ExitCode.Success, (await RunAsync($"--conf {conf} auth issue client.admin")).Code);
+        Assert.Equal(ExitCode.Success, (await RunAsync($"--conf {conf} auth issue client.admin --offline")).Code);
         (int code, _, string error) = await RunAsync($"--conf {conf} status");
         Assert.Equal(ExitCode.Failed, code);
         ErrorAssert.Printed(ErrorCode.MonitorUnreachable, error, "0.3", "127.0.0.1:1");
