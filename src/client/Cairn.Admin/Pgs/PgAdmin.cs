@@ -3,6 +3,7 @@ using Cairn.Admin.Connection;
 using Cairn.Admin.Osds;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.Wire;
 using Grpc.Core;
 
@@ -36,7 +37,8 @@ public sealed class PgAdmin
             request.Pool = (await _monitors.GetMapAsync(cancellationToken)).RequirePool(pool).Id;
         }
 
-        return [.. (await _monitors.GetPgStatsAsync(request, cancellationToken)).OrderBy(static s => (s.Pool, s.Seed)).Select(PgReport.From)];
+        List<PgStat> stats = await _monitors.GetPgStatsAsync(request, cancellationToken);
+        return [.. stats.OrderBy(static s => (s.Pool, s.Seed)).Select(PgReport.From)];
     }
 
     /// <summary>Computes the OSDs that a PG maps to.</summary>
