@@ -60,7 +60,7 @@ public sealed class HostileVolumeClientTests
     {
         Ok(_world.Run("v", new() { SnapshotCreate = new() { ReadOnly = true } }, _reader));
         Ok(_world.World.Command(isRemoved
-            ? new Command { AuthRemove = new() { Entity = _reader.Entity } }
+            ? new Command { AuthRemove = new() { Entity = _reader.Entity, Confirm = true } }
             : new Command { AuthRevoke = new() { Entity = _reader.Entity, Confirm = true } }));
         VolumeCommand heartbeat = new() { Client = new() { Id = _reader.Id } };
         for (int i = 0; i < 2; i++)
