@@ -93,12 +93,14 @@ public sealed class BackoffTests
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext pool = await LoseNewestCopyAsync(cluster, client);
         Task<byte[]> waiting = pool.ReadAsync("unfound");
-        Assert.Contains("\"unfound\":[\"1:unfound\"]", await cluster.CairnAsync("pg", "query", "1.0"), StringComparison.Ordinal);
+        string query = await cluster.CairnAsync("pg", "query", "1.0", "--format", "json");
+        Assert.Contains("\"unfound\":[\"1:unfound\"]", query, StringComparison.Ordinal);
 
-        Assert.Contains("marked 1 unfound", await cluster.CairnAsync("pg", "mark-unfound-lost", "1.0", "revert"), StringComparison.Ordinal);
+        string[] revert = ["pg", "mark-unfound-lost", "1.0", "revert"];
+        Assert.Contains("such as 1:unfound; pass --yes-i", (await cluster.TryCairnAsync(revert)).Error, StringComparison.Ordinal);
+        Assert.Contains("marked 1 unfound", await cluster.CairnAsync([.. revert, "--yes-i-really-mean-it"]), StringComparison.Ordinal);
         Assert.Equal([0], await waiting.WaitAsync(Hang.Limit));
-        Assert.Contains(
-            "no unfound objects", await cluster.CairnAsync("pg", "mark-unfound-lost", "1.0", "revert"), StringComparison.Ordinal);
+        Assert.Contains("no unfound objects", await cluster.CairnAsync(revert), StringComparison.Ordinal);
     }
 
     /// <summary>Sets up the object "unfound" with [0, 1] on osd.0, which is down, and [0] on osd.1.</summary>

@@ -74,12 +74,27 @@ public sealed class PgAdmin
 
     /// <summary>Marks a PG's unfound objects as lost, so that blocked requests can proceed.</summary>
     /// <param name="delete">Whether to remove the objects, instead of reverting each to its newest surviving version.</param>
+    /// <param name="confirm">Confirms that the latest writes to the objects are permanently lost.</param>
     /// <returns>The number of objects.</returns>
-    public async Task<uint> MarkUnfoundLostAsync(string pg, bool delete, CancellationToken cancellationToken = default) =>
-        (await CallPrimaryAsync(
-            pg, (o, id, call) => o.MarkUnfoundLostAsync(new() { Pool = id.Pool, Seed = id.Seed, Delete = delete }, call),
-            cancellationToken))
-        .Objects;
+    /// <exception cref="AdminException">The PG has unfound objects, and <paramref name="confirm"/> is false.</exception>
+    public async Task<uint> MarkUnfoundLostAsync(string pg, bool delete, bool confirm, CancellationToken cancellationToken = default)
+    {
+        if (confirm)
+        {
+            MarkUnfoundLostReply reply = await CallPrimaryAsync(
+                pg, (o, id, call) => o.MarkUnfoundLostAsync(new() { Pool = id.Pool, Seed = id.Seed, Delete = delete }, call),
+                cancellationToken);
+            return reply.Objects;
+        }
+
+        JsonElement state = await QueryAsync(pg, cancellationToken);
+        return state.TryGetProperty("unfound", out JsonElement unfound) && unfound.GetArrayLength() > 0
+            ? throw new AdminException(
+                ErrorCode.ConfirmationRequired,
+                $"this would permanently {(delete ? "delete" : "discard the latest writes to")} the unfound objects of pg {pg}, such as "
+                + $"{string.Join(", ", unfound.EnumerateArray().Take(5))}; pass --yes-i-really-mean-it to proceed")
+            : 0u;
+    }
 
     /// <summary>Scrubs PGs and waits for the result. A PG defers its scrub until it is clean.</summary>
     /// <param name="targets">Pools, PGs or OSDs, or none for all PGs.</param>

@@ -71,8 +71,9 @@ internal static class PgCommands
             Text("pg", "PG ID, for example 1.2f. 'cairn pg query' lists its unfound objects."),
             Text("how", "Action to take: revert (roll back to the newest surviving version, if any) or delete (remove the objects).")
                 .OneOf("revert", "delete"),
-            async (cli, pg, how) => await cli.Show(
-                new MarkUnfoundLostView(pg, await cli.Admin.Pgs.MarkUnfoundLostAsync(pg, how == "delete", cli.Token)),
+            Confirm("Confirm that the latest writes to the unfound objects are permanently lost."),
+            async (cli, pg, how, confirm) => await cli.Show(
+                new MarkUnfoundLostView(pg, await cli.Admin.Pgs.MarkUnfoundLostAsync(pg, how == "delete", confirm, cli.Token)),
                 r => [r.Objects == 0 ? $"pg {pg} has no unfound objects" : $"marked {r.Objects} unfound object(s) in pg {pg} as lost"])));
 
     public static string Format(PgPlacement p) =>

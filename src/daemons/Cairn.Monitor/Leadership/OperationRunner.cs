@@ -85,11 +85,10 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         {
             using GrpcChannel channel = GrpcChannelFactory.Create(HostPort.Parse(address), identity, EntityType.Osd);
             OsdAdmin.OsdAdminClient admin = new(channel);
-            await admin.StopOsdAsync(new StopOsdRequest { Osd = osd.Value }, deadline: time.GetDeadline(CallTimeout));
-            isAccepted = true;
             for (long start = time.GetTimestamp(); time.GetElapsedTime(start) < StallTime; await Task.Delay(PollInterval, time))
             {
-                await admin.OsdStatusAsync(new OsdStatusRequest(), deadline: time.GetDeadline(CallTimeout));
+                await admin.StopOsdAsync(new StopOsdRequest { Osd = osd.Value }, deadline: time.GetDeadline(CallTimeout));
+                isAccepted = true;
             }
         }
         catch (RpcException e)

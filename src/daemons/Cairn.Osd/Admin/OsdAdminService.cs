@@ -151,7 +151,13 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     public override Task<StopOsdReply> StopOsd(StopOsdRequest request, ServerCallContext context)
     {
         // The leader stops the OSDs of an operation. Clients of older releases do that themselves.
-        EntityName caller = context.GetPeerEntity();
+        Credential peer = context.GetPeerCredential();
+        if ((daemon.GetRefusalReason(peer) ?? peer.GetRevocationReason(daemon.NewestMap)) is { } reason)
+        {
+            throw new RpcException(new Status(StatusCode.PermissionDenied, reason), ErrorCode.CertificateRejected.ToTrailers());
+        }
+
+        EntityName caller = peer.Name;
         string requester = caller.Type == EntityType.Monitor
             ? caller.ToString()
             : AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
@@ -165,8 +171,13 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             throw new RpcException(new Status(StatusCode.FailedPrecondition, $"this daemon is {daemon.Id}, not osd.{request.Osd}"));
         }
 
-        loggers.CreateLogger("Cairn.Osd").StopRequested(requester);
-        lifetime.StopApplication();
+        // The leader repeats the request until the OSD no longer responds.
+        if (!lifetime.ApplicationStopping.IsCancellationRequested)
+        {
+            loggers.CreateLogger("Cairn.Osd").StopRequested(requester);
+            lifetime.StopApplication();
+        }
+
         return Task.FromResult(new StopOsdReply());
     }
 

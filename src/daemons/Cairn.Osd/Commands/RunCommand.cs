@@ -120,6 +120,7 @@ internal static class RunCommand
             clientLimiter,
             static services => new PeerAuthInterceptor(
                 services.GetRequiredService<OsdDaemon>().GetRpcRefusalReason,
+                nameof(OsdAdminService.StopOsd),
                 nameof(OsdAdminService.GetNewestMap),
                 nameof(OsdAdminService.GetKnownMaps)));
         DaemonHost.SetMinimumLevel(config);
