@@ -141,7 +141,7 @@ public sealed class OsdServiceTests
         uint upFrom = await quorum.BootOsdAsync(0);
         await quorum.BootOsdAsync(1);
         CommandResult pool = await quorum.SubmitAsync(new Command { PoolCreate = new PoolCreate { Name = "p", Size = 1, PgNum = 1 } });
-        await quorum.SubmitAsync(new Command { OsdDown = new OsdDown { Osds = { 1 } } });
+        await quorum.SubmitAsync(new Command { OsdDown = new OsdDown { Osds = { 1 }, Force = true } });
         CommandResult last = await quorum.SubmitAsync(new Command { OsdOut = new OsdOut { Osds = { 1 } } });
         Command remove = new() { OsdRemove = new OsdRemove { Osd = 1 } };
         PgStat pg =
