@@ -200,6 +200,27 @@ public sealed class LogEntryTests
         Assert.Equal(world.Map, world.State.History.RebuildMap(world.Map.Epoch));
     }
 
+    /// <summary>Lagging OSDs ask for past maps. Encoding the map of every replayed epoch once cost the monitors their quorum.</summary>
+    [Fact]
+    public void The_cost_of_rebuilding_a_past_map_follows_the_changes_and_not_the_size_of_each_map()
+    {
+        World world = World.WithOsds(1);
+        long MeasureAfterAdding(IEnumerable<int> clients)
+        {
+            foreach (int i in clients)
+            {
+                world.Command(new Command { AuthAdd = new() { Entity = $"client.c{i}", Caps = new() { Mon = "allow r" } } });
+            }
+
+            long before = GC.GetAllocatedBytesForCurrentThread();
+            Assert.Equal(world.Map.Digest, world.State.History.RebuildMap(world.Map.Epoch)!.Digest);
+            return GC.GetAllocatedBytesForCurrentThread() - before;
+        }
+
+        long small = MeasureAfterAdding(Enumerable.Range(0, 200));
+        Assert.InRange(MeasureAfterAdding(Enumerable.Range(200, 600)), small, 6 * small);
+    }
+
     private static World CreateRandomHistory(int seed)
     {
         // A seeded System.Random makes the history reproducible.

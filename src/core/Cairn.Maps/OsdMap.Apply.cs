@@ -18,7 +18,22 @@ public sealed partial record OsdMap
     /// The incremental belongs to a divergent history: its parent is a different map of this epoch.
     /// </exception>
     /// <exception cref="MapFormatException">The incremental contains invalid data.</exception>
-    public OsdMap Apply(OsdMapIncremental incremental)
+    public OsdMap Apply(OsdMapIncremental incremental) => Apply(incremental, verifyCrc: true);
+
+    /// <summary>Applies consecutive incrementals. Only the last CRC is verified, because computing one encodes the whole map.</summary>
+    /// <inheritdoc cref="Apply(OsdMapIncremental)"/>
+    public OsdMap ApplyAll(IEnumerable<OsdMapIncremental> incrementals)
+    {
+        (OsdMap map, OsdMapIncremental? last) = (this, null);
+        foreach (OsdMapIncremental next in incrementals)
+        {
+            (map, last) = (last is null ? map : map.Apply(last, verifyCrc: false), next);
+        }
+
+        return last is null ? map : map.Apply(last);
+    }
+
+    private OsdMap Apply(OsdMapIncremental incremental, bool verifyCrc)
     {
         if (incremental.Fsid != Fsid)
         {
@@ -37,8 +52,7 @@ public sealed partial record OsdMap
         }
 
         OsdMap next = MapFormatException.DecodeOrThrow("OSDMap incremental", incremental.Wire, Apply);
-        uint crc = next.ComputeCrc();
-        if (crc != incremental.FullCrc)
+        if (verifyCrc && next.ComputeCrc() is var crc && crc != incremental.FullCrc)
         {
             throw new OsdMapMismatchException(
                 $"incremental {incremental.Epoch} produced a map with CRC {crc:x8}, expected {incremental.FullCrc:x8}");

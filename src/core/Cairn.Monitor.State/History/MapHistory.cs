@@ -78,13 +78,6 @@ public sealed record MapHistory
         Deltas = Deltas.RemoveRange(0, (int)(to.Value - Oldest.Value)),
     };
 
-    private OsdMap Replay(OsdMap map, Epoch to)
-    {
-        while (map.Epoch < to)
-        {
-            map = map.Apply(OsdMapIncremental.Decode(Deltas[(int)(map.Epoch.Value - Oldest.Value)].Span));
-        }
-
-        return map;
-    }
+    private OsdMap Replay(OsdMap oldest, Epoch to) =>
+        oldest.ApplyAll(Deltas.Take((int)(to.Value - Oldest.Value)).Select(static delta => OsdMapIncremental.Decode(delta.Span)));
 }

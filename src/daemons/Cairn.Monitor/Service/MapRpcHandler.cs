@@ -18,6 +18,10 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
     // An incremental that changes the CRUSH map carries all of it. With thousands of OSDs, 500 of those would not fit into a message.
     private const int IncrementalBytesPerMessage = GrpcChannelFactory.MaxMessageBytes / 8;
 
+    // Clients have their own queue, so that they cannot delay the start of an OSD.
+    private readonly SemaphoreSlim _daemonRebuilds = new(1, 1);
+    private readonly SemaphoreSlim _clientRebuilds = new(1, 1);
+
     public async Task SubscribeAsync(
         SubscribeMapsRequest request, RpcCaller caller, IServerStreamWriter<MapUpdate> stream, CancellationToken cancellationToken)
     {
@@ -35,6 +39,30 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
                 // End the stream only after the caller has the map with the revocation, which makes an OSD stop.
                 RpcAuthorizer.Reauthorize(caller, state.Map, isMapStream: true);
             }
+        }
+    }
+
+    /// <summary>
+    /// Rebuilding a past map replays the history. Rebuilds run one at a time and outside the thread pool, on which Raft depends: lagging
+    /// OSDs all ask at once, exactly when the monitors are busy.
+    /// </summary>
+    public async Task<MapUpdate> GetMapsAsync(GetMapsRequest request, bool isClient, CancellationToken cancellationToken)
+    {
+        if (request.FirstEpoch == 0 || request.IncrementalsOnly)
+        {
+            return GetMaps(request);
+        }
+
+        SemaphoreSlim gate = isClient ? _clientRebuilds : _daemonRebuilds;
+        await gate.WaitAsync(cancellationToken);
+        try
+        {
+            return await Task.Factory.StartNew(
+                () => GetMaps(request), cancellationToken, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        }
+        finally
+        {
+            gate.Release();
         }
     }
 

@@ -97,7 +97,7 @@ internal sealed class MonitorRpcService(
             await feed.WaitForEpochAsync(new Epoch(newest.Epoch), context.CancellationToken);
         }
 
-        return maps.GetMaps(request);
+        return await maps.GetMapsAsync(request, LeaderGateway.GetCaller(context).Name.Type == EntityType.Client, context.CancellationToken);
     }
 
     public override async Task<OsdBootReply> OsdBoot(OsdBootRequest request, ServerCallContext context)
