@@ -12,6 +12,7 @@ public sealed class RawImageReaderTests
     [InlineData("4B444D56", 0, "qemu-img convert -f vmdk")]
     [InlineData("7668647866696C65", 0, "qemu-img convert -f vhdx")]
     [InlineData("636F6E6563746978", 0, "qemu-img convert -f vpc")]
+    [InlineData("636F6E6563746978", 3584, "qemu-img convert -f vpc")]
     [InlineData("7F10DABE", 64, "qemu-img convert -f vdi")]
     [InlineData("51454400", 0, "qemu-img convert -f qed")]
     [InlineData("576974686F7546726553706163457874", 0, "qemu-img convert -f parallels")]

@@ -30,6 +30,11 @@ internal static class ForeignFormats
         _ => null,
     };
 
+    /// <summary>Detects a fixed-size VHD, which is a raw image followed by a footer.</summary>
+    /// <inheritdoc cref="Describe"/>
+    public static string? DescribeFooter(ReadOnlySpan<byte> lastSector) =>
+        lastSector.StartsWith("conectix"u8) ? DescribeImage("vhd", "vpc") : null;
+
     private static string DescribeImage(string name, string? driver = null) =>
         $"a {name} image; convert it with 'qemu-img convert -f {driver ?? name} -O raw FILE FILE.raw'";
 

@@ -20,7 +20,8 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
             throw new VolumeException(ErrorCode.FileTruncated, "the input is empty");
         }
 
-        if (!options.SkipFormatCheck && ForeignFormats.Describe(head.Span) is { } format)
+        if (!options.SkipFormatCheck && (ForeignFormats.Describe(head.Span)
+            ?? ForeignFormats.DescribeFooter(await PeekLastSectorAsync(input, length, cancellationToken).NoContext())) is { } format)
         {
             throw new VolumeException(
                 ErrorCode.WrongFileType, $"the input appears to be {format}. If it really is a raw image, use --raw");
@@ -67,5 +68,19 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
                 ErrorCode.FileTruncated,
                 $"the input ended after {offset} of {minLength} bytes; the export or transfer was probably interrupted");
         }
+    }
+
+    private static async Task<byte[]> PeekLastSectorAsync(Stream input, long? length, CancellationToken cancellationToken)
+    {
+        byte[] sector = new byte[ForeignFormats.HeadBytes];
+        if (length >= sector.Length)
+        {
+            long position = input.Position;
+            input.Seek(-sector.Length, SeekOrigin.End);
+            await TransferChunks.FillAsync(input, sector, cancellationToken).NoContext();
+            input.Position = position;
+        }
+
+        return sector;
     }
 }
