@@ -15,9 +15,7 @@ public sealed partial class Volume
     private readonly PoolContext _objects;
     private readonly IReadOnlyList<VolumeRecord> _ancestors;
     private readonly VolumeMode _mode;
-    private readonly SemaphoreSlim _refreshGate = new(1, 1);
     private VolumeRecord _record;
-    private volatile ReadView _view;
 
     /// <param name="snapshot">The snapshot to read, or 0 for the live volume.</param>
     /// <param name="ancestors">The volume's parent, its parent, and so on.</param>
@@ -33,7 +31,8 @@ public sealed partial class Volume
         _objects = snapshot == 0
             ? ObjectNames.GetContext(pool, record.Id)
             : ObjectNames.GetContext(pool, record.Id).AtSnapshot((long)snapshot);
-        _view = new ReadView(_objects, mode.HasFlag(VolumeMode.WithoutParent) ? null : OpenParent(snapshot));
+        ParentLayer? parent = mode.HasFlag(VolumeMode.WithoutParent) ? null : OpenParent(snapshot);
+        Views = new ReadViewTracker(new ReadView(_objects, parent), handle, retryPolicy);
         _volumeThrottle = new VolumeThrottle(catalog.Time);
         _exclusiveLock = new ExclusiveLock(this, catalog, _objects, retryPolicy, mode);
         Extents = new ExtentMapper(this);
@@ -42,7 +41,9 @@ public sealed partial class Volume
 
     internal OpenHandle? Handle { get; }
 
-    internal ReadView View => _view;
+    internal ReadViewTracker Views { get; }
+
+    internal ReadView View => Views.Current;
 
     /// <summary>The write path of a clone, or null. It is set when the lock is acquired, and stays even after a flatten.</summary>
     internal CloneLayer? CloneLayer { get; private set; }
@@ -88,26 +89,8 @@ public sealed partial class Volume
     public Task RefreshAsync(CancellationToken cancellationToken = default) =>
         Handle?.RefreshAsync().WaitAsync(cancellationToken) ?? Task.CompletedTask;
 
-    /// <summary>Runs a read until it succeeds, with the current view each time.</summary>
-    internal async Task<T> QueryAsync<T>(Func<ReadView, Task<T>> query)
-    {
-        while (true)
-        {
-            Handle?.ThrowIfInvalid();
-            ReadView view = _view;
-            try
-            {
-                return await query(view).NoContext();
-            }
-            catch (CairnException error) when (IsRecoverable(view, error))
-            {
-                await RecoverAsync(view, error).NoContext();
-            }
-        }
-    }
-
     /// <summary>Sets up the write path. The handle was refreshed after the lock was acquired, so the parent is current.</summary>
-    internal void OnLockAcquired() => CloneLayer = _view.Parent is { } parent
+    internal void OnLockAcquired() => CloneLayer = View.Parent is { } parent
         ? new CloneLayer(this, parent, _exclusiveLock, _mode.HasFlag(VolumeMode.Job) ? null : new Flattener(this, _catalog.Time))
         : null;
 
@@ -118,40 +101,6 @@ public sealed partial class Volume
         uint lockEpoch = (uint)_exclusiveLock.AcquiredEpoch;
         finish.FinishJob = new VolumeFinishJob { Kind = kind, OpenedVersion = Handle.OpenedVersion, LockEpoch = lockEpoch };
         return _catalog.SendAsync(finish, cancellationToken);
-    }
-
-    /// <remarks>The parent snapshot may be removed as soon as another process has flattened the clone.</remarks>
-    private bool IsRecoverable(ReadView view, CairnException error) =>
-        error is FencedException || RetryPolicy.IsRetryable(error)
-        || (Handle is not null && (error is PoolNotFoundException || (error is SnapshotNotFoundException && view.Parent is not null)));
-
-    /// <summary>Returns when the read should be tried again.</summary>
-    private async Task RecoverAsync(ReadView view, CairnException error)
-    {
-        if (Handle is null || RetryPolicy.IsRetryable(error))
-        {
-            await _retryPolicy.WaitAsync(error).NoContext();
-            return;
-        }
-
-        // Many reads are fenced at the same time, and one refresh serves all of them.
-        await _refreshGate.WaitAsync().NoContext();
-        try
-        {
-            if (ReferenceEquals(view, _view) || error is not FencedException)
-            {
-                await _retryPolicy.RunAsync(() => RefreshAsync()).NoContext();
-            }
-        }
-        finally
-        {
-            _refreshGate.Release();
-        }
-
-        if (error is not FencedException && ReferenceEquals(view.Parent, _view.Parent))
-        {
-            System.Runtime.ExceptionServices.ExceptionDispatchInfo.Throw(error);
-        }
     }
 
     private ParentLayer? OpenParent(ulong snapshot)
@@ -189,7 +138,7 @@ public sealed partial class Volume
         if (Handle.Snapshot == 0)
         {
             // While a handle is valid, the only possible change to its parent is a flatten.
-            _view = new ReadView(_objects.AsOfEpoch(Handle.VerifiedEpoch), _record.Parent is { Size: > 0 } ? _view.Parent : null);
+            Views.Current = new ReadView(_objects.AsOfEpoch(Handle.VerifiedEpoch), _record.Parent is { Size: > 0 } ? View.Parent : null);
         }
     }
 }

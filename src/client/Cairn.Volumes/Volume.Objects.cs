@@ -22,7 +22,7 @@ public sealed partial class Volume
             // The object map is consulted first, because it is valid only with a view that is at least as new.
             Handle?.ThrowIfInvalid();
             bool isAbsent = _exclusiveLock.IsObjectAbsent(number);
-            ReadView view = _view;
+            ReadView view = View;
             try
             {
                 try
@@ -41,9 +41,9 @@ public sealed partial class Volume
 
                 return view.Parent is { } parent ? await parent.ReadAsync(offset, length).NoContext() : new ObjectChunk(null, length);
             }
-            catch (CairnException error) when (IsRecoverable(view, error))
+            catch (CairnException error) when (Views.IsRecoverable(view, error))
             {
-                await RecoverAsync(view, error).NoContext();
+                await Views.RecoverAsync(view, error).NoContext();
             }
         }
     }

@@ -102,7 +102,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
                 long start = (long)chunk * ObjectBitmap.ChunkObjects;
                 int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
                 BitArray found =
-                    await parent.QueryAsync(view => view.Objects.FindObjectsAsync(ObjectNames.GetRange(start, count))).NoContext();
+                    await parent.Views.QueryAsync(view => view.Objects.FindObjectsAsync(ObjectNames.GetRange(start, count))).NoContext();
                 IAsyncEnumerable<long> inheritedObjects =
                     parent.View.Parent?.ListObjectsAsync(start, start + count) ?? AsyncEnumerable.Empty<long>();
                 await foreach (long inherited in inheritedObjects.NoContext())

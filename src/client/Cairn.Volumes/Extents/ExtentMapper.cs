@@ -42,7 +42,7 @@ internal sealed class ExtentMapper(Volume volume)
             next = Math.Min(end, batchEnd);
             IEnumerable<VolumeExtent> batch = index < 0
                 ? [new VolumeExtent(offset, next - offset, false)]
-                : await volume.QueryAsync(async view =>
+                : await volume.Views.QueryAsync(async view =>
                 {
                     if (((next - 1) >> _shift) >= found.First + found.Exists.Length || found.Parent != view.Parent)
                     {
@@ -73,7 +73,7 @@ internal sealed class ExtentMapper(Volume volume)
     }
 
     /// <summary>Returns the numbers of all objects that the volume may have or inherit, in ascending order.</summary>
-    public Task<long[]> ListObjectsAsync(CancellationToken cancellationToken) => volume.QueryAsync(async view =>
+    public Task<long[]> ListObjectsAsync(CancellationToken cancellationToken) => volume.Views.QueryAsync(async view =>
     {
         SortedSet<long> numbers = [.. await volume.Changes.ListOwnChangedObjectsAsync(null, cancellationToken).NoContext()];
         IAsyncEnumerable<long>? inherited = view.Parent?.ListObjectsAsync(0, long.MaxValue, cancellationToken);
@@ -106,7 +106,7 @@ internal sealed class ExtentMapper(Volume volume)
     {
         (long start, long end) = (number << _shift, Math.Min((number + 1) << _shift, volume.Size));
         IEnumerable<VolumeExtent> extents = start < end
-            ? await volume.QueryAsync(view => GetObjectExtentsAsync(view, start, end)).NoContext()
+            ? await volume.Views.QueryAsync(view => GetObjectExtentsAsync(view, start, end)).NoContext()
             : [];
         return new RangeSet(extents.Where(static e => e.IsData).Select(static e => (e.Offset, e.Offset + e.Length)));
     }

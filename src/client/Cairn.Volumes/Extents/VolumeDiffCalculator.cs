@@ -67,7 +67,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
 
     /// <summary>Returns the numbers of the volume's own objects that may have changed since a snapshot, in ascending order.</summary>
     /// <param name="since">The snapshot, or null to list all objects.</param>
-    public Task<long[]> ListOwnChangedObjectsAsync(long? since, CancellationToken cancellationToken) => volume.QueryAsync(async view =>
+    public Task<long[]> ListOwnChangedObjectsAsync(long? since, CancellationToken cancellationToken) => volume.Views.QueryAsync(async view =>
     {
         SortedSet<long> numbers = [];
         await foreach (string name in view.Objects.ListChangesAsync(since, cancellationToken).NoContext())
@@ -132,7 +132,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     private RangeSet ToVolumeRanges(long number, IEnumerable<ObjectRange> ranges) =>
         new(ranges.Select(r => ((number << _shift) + r.Offset, (number << _shift) + r.End)));
 
-    private Task<T> QueryObjectAsync<T>(Func<PoolContext, Task<T>> query, T ifMissing) => volume.QueryAsync(async view =>
+    private Task<T> QueryObjectAsync<T>(Func<PoolContext, Task<T>> query, T ifMissing) => volume.Views.QueryAsync(async view =>
     {
         try
         {

@@ -330,7 +330,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     {
         string[] names = ObjectNames.GetRange(
             start, (int)Math.Clamp(volume.CountObjects(volume.Info.DataEnd) - start, 0, ObjectBitmap.ChunkObjects));
-        return volume.QueryAsync(view => view.Objects.FindObjectsAsync(names, _closing.Token));
+        return volume.Views.QueryAsync(view => view.Objects.FindObjectsAsync(names, _closing.Token));
     }
 
     private async Task WatchForTakeoverAsync()
