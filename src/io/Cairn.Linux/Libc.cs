@@ -51,6 +51,9 @@ public static unsafe partial class Libc
     [LibraryImport("libc", SetLastError = true)]
     public static partial int flock(SafeHandle file, int operation);
 
+    [LibraryImport("libc")]
+    public static partial int fcntl(int descriptor, int command);
+
     [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int chown(string path, uint user, uint group);
 

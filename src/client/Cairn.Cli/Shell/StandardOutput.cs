@@ -15,6 +15,10 @@ internal sealed class StandardOutput : Stream
     private const int WouldBlock = 11; // EAGAIN: the parent process made the pipe nonblocking.
     private const int BrokenPipe = 32;
     private const short Writable = 4; // POLLOUT
+    private const int GetDescriptorFlags = 1; // F_GETFD
+
+    // If the caller closed standard output, the runtime has reused its number. Only an inherited descriptor lacks FD_CLOEXEC.
+    private static readonly bool IsInherited = Libc.fcntl(Descriptor, GetDescriptorFlags) == 0;
 
     public override bool CanRead => false;
 
@@ -42,6 +46,11 @@ internal sealed class StandardOutput : Stream
     {
         while (!buffer.IsEmpty)
         {
+            if (!IsInherited)
+            {
+                throw new IOException("cannot write to standard output: it is closed");
+            }
+
             nint written;
             fixed (byte* start = buffer)
             {
