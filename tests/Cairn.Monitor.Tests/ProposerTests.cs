@@ -56,6 +56,23 @@ public sealed class ProposerTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
     }
 
+    [Fact]
+    public async Task Large_commands_of_many_senders_are_split_into_entries_of_bounded_size()
+    {
+        Proposer proposer = CreateProposer().Proposer;
+        Command large = new() { PoolSet = new PoolSet { Value = new string('x', 600 << 10) } };
+        Task<ChangeResult> Propose(int sender) => proposer.ProposeAsync(
+            new Change { Command = TestQuorum.WithId(large.Clone()), Sender = new Sender { Entity = $"client.{sender}" } }, default);
+        Task<ChangeResult>[] results = [.. Enumerable.Range(0, 5).Select(Propose)];
+        using CancellationTokenSource stop = new();
+        Task running = proposer.RunAsync(stop.Token);
+
+        await Task.WhenAll(results);
+        Assert.Equal([2, 2, 1], _entries.Select(static e => e.Changes.Count));
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
+    }
+
     private (Proposer Proposer, StateFeed Feed) CreateProposer()
     {
         StateFeed feed = new();

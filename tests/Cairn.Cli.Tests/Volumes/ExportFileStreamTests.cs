@@ -53,6 +53,22 @@ public sealed class ExportFileStreamTests : IDisposable
         Assert.Equal(Everyone, File.GetUnixFileMode(path));
     }
 
+    [Fact]
+    public void A_file_that_is_replaced_keeps_its_owner()
+    {
+        const int CurrentDirectory = -100, UserAndGroup = 0x18;
+        string path = _directory.Write("backup", "last night");
+        _ = Libc.chown(path, 777, 778); // Only root can give a file away.
+        Assert.Equal(0, Libc.statx(CurrentDirectory, path, 0, UserAndGroup, out FileStatus before));
+        using (ExportFileStream output = ExportFileStream.Open(path, size: 0))
+        {
+            output.Commit();
+        }
+
+        Assert.Equal(0, Libc.statx(CurrentDirectory, path, 0, UserAndGroup, out FileStatus after));
+        Assert.Equal((before.User, before.Group), (after.User, after.Group));
+    }
+
     /// <summary>Without its ACL, the file's group would get the permissions of the ACL's mask.</summary>
     [Fact]
     public void A_file_that_is_replaced_keeps_its_ACL()

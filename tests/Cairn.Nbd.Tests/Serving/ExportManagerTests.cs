@@ -1,5 +1,6 @@
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
+using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -99,6 +100,20 @@ public sealed class ExportManagerTests : IAsyncLifetime
             (registry.Inherited[0].Role, Pool.GetLockOwners(writer.Volume.Info).Count));
         await stopping.CancelAsync();
         await running.WaitAsync(Hang.Limit);
+    }
+
+    [Fact]
+    public async Task Attaching_a_volume_displaces_a_guest_that_has_not_reconnected()
+    {
+        Export writer = await OpenAsync("data/v");
+        await RecordWriterAsync(writer, "data/v");
+        await _exports.CloseAsync(writer, mayReconnect: true);
+
+        _exports = StartServer();
+        ReconnectRegistry registry = OpenRegistry();
+        DeviceVolumeProvider devices = new(_exports, LocalClientIdSet.Register(Path.Combine(_directory.FullName, "ids"), 1));
+        Assert.Null(await devices.AcquireLockOrGetConflictAsync(await OpenAsync("data/v"), force: false, default).WaitAsync(Hang.Limit));
+        Assert.Equal(ClientRole.Displaced, Assert.Single(registry.Inherited).Role);
     }
 
     [Fact]
