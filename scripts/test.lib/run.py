@@ -110,13 +110,15 @@ def main():
 
     # Process tests mostly wait for timers and disks, so in-process tests fill the CPUs beside them.
     with ThreadPoolExecutor(max(1, len(os.sched_getaffinity(0)) // 2)) as pool:
-        in_process = [pool.submit(run_project, p, arguments) for p in projects if p.name not in PROCESS_TESTS]
+        in_process = {p: pool.submit(run_project, p, arguments) for p in projects if p.name not in PROCESS_TESTS}
         external = [p for p in projects if p.name in PROCESS_TESTS]
         if not external or build_native():
             results = [run_project(p, arguments) for p in external]
         else:
             results = [Result(problems=["the native executable could not be built"])]
-        results += [future.result() for future in in_process]
+        # Once the process tests have ended, their share of the CPUs goes to the projects that have not started.
+        results += [run_project(p, arguments) for p, future in reversed(in_process.items()) if external and future.cancel()]
+        results += [future.result() for future in in_process.values() if not future.cancelled()]
     kill_descendants()
 
     tests = [test for result in results for test in result.tests]
