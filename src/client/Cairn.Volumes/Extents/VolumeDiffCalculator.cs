@@ -67,19 +67,20 @@ internal sealed class VolumeDiffCalculator(Volume volume)
 
     /// <summary>Returns the numbers of the volume's own objects that may have changed since a snapshot, in ascending order.</summary>
     /// <param name="since">The snapshot, or null to list all objects.</param>
-    public Task<long[]> ListOwnChangedObjectsAsync(long? since, CancellationToken cancellationToken) => volume.Views.QueryAsync(async view =>
-    {
-        SortedSet<long> numbers = [];
-        await foreach (string name in view.Objects.ListChangesAsync(since, cancellationToken).NoContext())
+    public Task<long[]> ListOwnChangedObjectsAsync(long? since, CancellationToken cancellationToken) =>
+        volume.Views.QueryAsync(async view =>
         {
-            if (ObjectNames.TryParse(name, volume.Info.ObjectSize, out long number))
+            SortedSet<long> numbers = [];
+            await foreach (string name in view.Objects.ListChangesAsync(since, cancellationToken).NoContext())
             {
-                numbers.Add(number);
+                if (ObjectNames.TryParse(name, volume.Info.ObjectSize, out long number))
+                {
+                    numbers.Add(number);
+                }
             }
-        }
 
-        return numbers.ToArray();
-    });
+            return numbers.ToArray();
+        });
 
     /// <summary>Rolls back every object to a snapshot. The exclusive lock is held, and no client is writing to the volume.</summary>
     public async Task RestoreObjectsAsync(long snapshot, IProgress<long>? progress, CancellationToken cancellationToken) =>
