@@ -12,7 +12,11 @@ public static class HungDiskHandler
     public static void KillProcess(string program, string reason, Func<string, Task> reportExit)
     {
         string line = ErrorCode.StoreFailed.Format($"{program}: {reason}");
-        Task.WaitAll([Task.Run(() => Console.Error.WriteLine(line)), Task.Run(() => reportExit(reason))], ReportTimeout);
+
+        // The thread pool may have no free thread, because its threads are blocked on the same disk.
+        Task printing = Task.Factory.StartNew(
+            () => Console.Error.WriteLine(line), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        Task.WaitAll([printing, Task.Run(() => reportExit(reason))], ReportTimeout);
         using Process self = Process.GetCurrentProcess();
         self.Kill();
     }
