@@ -23,6 +23,9 @@ public sealed record VolumeSnapshot
     /// <summary>Whether the volume's schedule created the snapshot and will eventually remove it.</summary>
     public bool IsScheduled { get; init; }
 
+    /// <summary>Whether a diff ends at this snapshot, so that the schedule keeps it as the base of the next diff.</summary>
+    public bool IsDiffBase { get; init; }
+
     /// <summary>The number of clones that still depend on the snapshot.</summary>
     public int Clones { get; init; }
 

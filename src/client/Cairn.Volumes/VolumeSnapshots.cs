@@ -182,6 +182,7 @@ public sealed partial class VolumeSnapshots
         Created = DateTimeOffset.FromUnixTimeMilliseconds(snapshot.CreatedUnixMs),
         Clones = (int)snapshot.Clones,
         IsScheduled = snapshot.Scheduled,
+        IsDiffBase = snapshot.DiffBase,
         Volume = VolumeInfo.From(pool.Context, volume.Record, snapshot.Id, snapshot.Name),
     };
 

@@ -439,12 +439,13 @@ public sealed class VolumeCatalogTests
     }
 
     [Fact]
-    public void A_restore_does_not_start_in_a_pool_that_has_reached_its_quota()
+    public void Neither_a_restore_nor_an_import_starts_in_a_pool_that_has_reached_its_quota()
     {
         Ok(_world.Snapshot("v", "s"));
         _world.World.Apply(new Change { PoolFull = new PoolFull { Pool = Vms, Full = true } });
 
         ResultAssert.Is(ErrorCode.QuotaExceeded, _world.Begin("v", VolumeJobKind.Restore, "s"));
+        ResultAssert.Is(ErrorCode.QuotaExceeded, _world.Run("new", new() { Create = new() { Size = 4096, Import = new() } }));
     }
 
     [Fact]

@@ -37,9 +37,14 @@ internal sealed class ExportFileStream : Stream
     }
 
     /// <param name="size">The number of bytes that a block device must have room for.</param>
-    /// <exception cref="AdminException">The path is a block device that is too small.</exception>
+    /// <exception cref="AdminException">The path is a directory, or a block device that is too small.</exception>
     public static ExportFileStream Open(string path, long size)
     {
+        if (Directory.Exists(path))
+        {
+            throw new AdminException(ErrorCode.InvalidArgument, $"{path} is a directory; specify the name of a file");
+        }
+
         FileModeInfo? existing = FileModeInfo.FromPath(path);
         if (existing is null or { IsRegularFile: true })
         {
@@ -51,7 +56,9 @@ internal sealed class ExportFileStream : Stream
                 UnixCreateMode = existing is null ? null : UnixFileMode.UserRead | UnixFileMode.UserWrite,
             };
             string directory = Path.GetDirectoryName(Path.GetFullPath(target))!;
-            FileStream partial = new(Path.Combine(directory, $"cairn-export-{Guid.NewGuid():N}.partial"), options);
+            FileStream partial = !Directory.Exists(directory)
+                ? throw new DirectoryNotFoundException($"cannot write {path}: the directory {directory} does not exist")
+                : new(Path.Combine(directory, $"cairn-export-{Guid.NewGuid():N}.partial"), options);
             FileOwnership.Inherit(target, partial.SafeFileHandle);
             return new ExportFileStream(partial, target, isDisk: false);
         }

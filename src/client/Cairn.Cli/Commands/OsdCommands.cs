@@ -119,7 +119,7 @@ internal static class OsdCommands
                 "Add a client to the blocklist. When the command succeeds, all running OSDs reject further operations from the client, "
                 + "including queued ones. An OSD that can reach other OSDs but no monitor may continue to serve the client until it is "
                 + "marked down; in that case, the command fails and reports that OSD.",
-                Client, Duration("--ttl", "Duration of the blocklist entry.", "1h"),
+                Client, Duration("--ttl", "Duration of the blocklist entry. Default: 1h.", "1h"),
                 (cli, client, ttl) => cli.ShowAsync(cli.Admin.Osds.AddToBlocklistAsync(client, ttl, cli.Token))),
             Define(
                 "rm", "Remove a client from the blocklist.",

@@ -44,10 +44,13 @@ internal static class Parameters
         new([.. parts.SelectMany(static p => p.Symbols)], get);
 
     /// <summary>Creates an option that accepts a duration such as "10s", "500ms", "5m" or "2h". A bare number means seconds.</summary>
-    public static Parameter<TimeSpan> Duration(string name, string description, string defaultText = "0") => Value(
-        $"{name} TIME", description,
-        static text => QuantityParser.ParseDuration(text) ?? throw Invalid("duration", text, "a value such as 500ms, 10s, 5m or 2h"))
-        .Default(QuantityParser.ParseDuration(defaultText)!.Value);
+    public static Parameter<TimeSpan> Duration(string name, string description, string defaultText = "0")
+    {
+        var given = Value<TimeSpan?>(
+            $"{name} TIME", description,
+            static text => QuantityParser.ParseDuration(text) ?? throw Invalid("duration", text, "a value such as 500ms, 10s, 5m or 2h"));
+        return Combine([given], cli => given.Get(cli) ?? QuantityParser.ParseDuration(defaultText)!.Value);
+    }
 
     /// <summary>Creates an option that accepts a size of at least one byte, such as "4KiB", "4M" or "4096".</summary>
     public static Parameter<long> Bytes(string name, string description, string defaultText, long max) => Value(

@@ -117,8 +117,8 @@ internal static class VolumeCommands
     private static Command BreakLock => Define(
         "break-lock",
         "Break a volume's exclusive lock, for example after the owner's host has failed. The owner is fenced, and the next writer "
-        + "acquires the lock. If the volume is not locked, this command instead restores access for clients that were rejected because "
-        + "another client wrote to the volume.",
+        + "acquires the lock. If the volume is not locked, this command instead readmits virtual machines that were rejected because "
+        + "another client wrote to the volume. Restart them first: their caches may be stale.",
         Volume,
         Text(
             "--host NAME",
@@ -142,7 +142,7 @@ internal static class VolumeCommands
             await Show(
                 cli, volume,
                 isLocked ? $"broke the lock on volume {volume}"
-                    : $"volume {volume} was not locked; previously fenced clients can now reconnect");
+                    : $"volume {volume} was not locked; fenced clients can write again once they have been restarted");
         });
 
     public static Command Create() => Group(

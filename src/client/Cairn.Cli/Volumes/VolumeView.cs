@@ -104,13 +104,13 @@ internal sealed record VolumeUserView(string Host, string Entity, string Process
 /// <param name="Name">The name, or empty if the snapshot is identified only by its number.</param>
 /// <param name="Held">The bytes used exclusively by this snapshot, per replica. Null if they were not counted.</param>
 internal sealed record SnapshotView(string Volume, string Name, long Number, long CreatedUnixMs, long Size, long? Held, bool Scheduled,
-    int Clones)
+    int Clones, bool DiffBase)
 {
     public string Label => Name.Length > 0 ? Name : $"{Number}";
 
     public static SnapshotView From(VolumeSnapshot s, long? held = null) =>
         new($"{s.Volume.Pool}/{s.Volume.Name}", s.Name, s.Id, s.Created.ToUnixTimeMilliseconds(), s.Volume.Size, held, s.IsScheduled,
-            s.Clones);
+            s.Clones, s.IsDiffBase);
 
     /// <summary>Formats a table. The space must have been counted for all of the snapshots or for none.</summary>
     public static IEnumerable<string> Format(IReadOnlyList<SnapshotView> all) =>
@@ -119,6 +119,6 @@ internal sealed record SnapshotView(string Volume, string Name, long Number, lon
         [
             s.Label, s.Number, FormatTimestamp(s.CreatedUnixMs), FormatBytes(s.Size), .. s.Held is { } held ? [FormatBytes(held)]
                 : (string[])[],
-            s.Scheduled ? "scheduled" : s.Clones > 0 ? $"used by {s.Clones} clone(s)" : "manual",
+            s.Clones > 0 ? $"used by {s.Clones} clone(s)" : !s.Scheduled ? "manual" : s.DiffBase ? "base of the next diff" : "scheduled",
         ]);
 }

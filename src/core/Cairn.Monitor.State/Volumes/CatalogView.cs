@@ -216,6 +216,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
                     CreatedUnixMs = snapshot.CreatedUnixMs,
                     Scheduled = record.Scheduled || scheduled.Contains(snapshot.Id),
                     Clones = (uint)Catalog.GetChildren(volume.Key, snapshot.Id).Count,
+                    DiffBase = VolumeSnapshotHandler.IsDiffBase(record),
                 },
             },
         };

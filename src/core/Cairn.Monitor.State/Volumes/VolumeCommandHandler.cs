@@ -169,20 +169,18 @@ internal static class VolumeCommandHandler
     private static string Update(CatalogEditor editor, VolumeCommand command)
     {
         VolumeUpdate update = command.Update;
-        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
+        bool setsPolicy = update.HasOperationsPerSecond || update.HasBytesPerSecond || update.HasStrictLock;
+        CatalogVolume volume = setsPolicy
+            ? editor.Find(command.Volumes[0], VolumeAccess.Manage, "change the limits or the lock mode of a volume")
+            : editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
         if (update.HasName)
         {
             editor.Require(VolumeAccess.Use, volume.Pool, null, "rename volumes");
             RequireUnusedName(editor, volume.Pool, update.Name);
         }
 
-        if (update.HasOperationsPerSecond || update.HasBytesPerSecond || update.HasStrictLock)
-        {
-            editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "change the limits or the lock mode of a volume");
-            VolumeRefusedException.ThrowIf(
-                Math.Max(update.OperationsPerSecond, update.BytesPerSecond) > long.MaxValue ? "I/O limits must not be negative" : null);
-        }
-
+        VolumeRefusedException.ThrowIf(
+            Math.Max(update.OperationsPerSecond, update.BytesPerSecond) > long.MaxValue ? "I/O limits must not be negative" : null);
         volume = update.HasSize ? Grow(editor, volume, update.Size) : volume;
         volume = editor.Update(volume, record =>
         {

@@ -24,13 +24,12 @@ internal static class VolumeJobHandler
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         VolumeCommandHandler.RequireSizeHistoryCapacity(editor, volume);
 
-        // In a full pool, the job would block while the volume is unavailable. Undoing an interrupted job is allowed: it may need no space.
-        VolumeRefusedException.ThrowIf(
-            job.Kind is VolumeJobKind.Restore or VolumeJobKind.ImportDiff && !volume.Record.IsInconsistent
-                && editor.Map.Pools[volume.Pool].Flags.HasFlag(PoolFlags.Full)
-                ? $"pool '{editor.GetPoolName(volume.Pool)}' has reached its quota; raise the quota or free some space first"
-                : null,
-            ErrorCode.QuotaExceeded);
+        // Undoing an interrupted job is allowed in a full pool: it may need no space.
+        if (job.Kind is VolumeJobKind.Restore or VolumeJobKind.ImportDiff && !volume.Record.IsInconsistent)
+        {
+            RequireQuota(editor, volume);
+        }
+
         volume = job.Kind switch
         {
             VolumeJobKind.Restore => BeginRestore(editor, command, volume, job),
@@ -52,6 +51,11 @@ internal static class VolumeJobHandler
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         editor.RequireSnapshotName(volume, job.NewSnapshot);
         editor.RequireSnapshotCapacity(job.NewSnapshot.Length > 0 ? [volume.Pool] : []);
+        if (editor.Draft.FeatureLevel >= FeatureGates.Administration)
+        {
+            RequireQuota(editor, volume);
+        }
+
         Start(editor, command, volume, job);
     }
 
@@ -197,4 +201,11 @@ internal static class VolumeJobHandler
             ? editor.RemoveSnapshots(volume, [job.UndoSnapshot])
             : volume;
     }
+
+    /// <summary>In a full pool, the job would block while the volume is unavailable.</summary>
+    private static void RequireQuota(CatalogEditor editor, CatalogVolume volume) => VolumeRefusedException.ThrowIf(
+        editor.Map.Pools[volume.Pool].Flags.HasFlag(PoolFlags.Full)
+            ? $"pool '{editor.GetPoolName(volume.Pool)}' has reached its quota; raise the quota or free some space first"
+            : null,
+        ErrorCode.QuotaExceeded);
 }

@@ -70,7 +70,7 @@ internal static class VolumeLockHandler
                 editor.SetLock(state with { PreviousServers = state.PreviousServers.RemoveAll(static s => s.IsTakenOver) });
             }
 
-            return $"volume '{path}' was not locked; previously fenced clients can now reconnect";
+            return $"volume '{path}' was not locked; fenced clients can write again once they have been restarted";
         }
 
         editor.FenceWriters(volume, static _ => true);

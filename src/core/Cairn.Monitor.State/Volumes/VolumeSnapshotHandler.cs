@@ -160,6 +160,8 @@ internal static class VolumeSnapshotHandler
             return "";
         });
 
+    public static bool IsDiffBase(SnapshotRecord snapshot) => snapshot.DiffBase || snapshot.DiffBaseClients.Count > 0;
+
     /// <summary>Returns the snapshots that the schedule's next run will expire, allowing for the snapshot that it will create.</summary>
     private static ImmutableArray<ulong> PredictExpired(CatalogEditor editor, SnapshotSchedule schedule, SnapshotSet live)
     {
@@ -169,8 +171,6 @@ internal static class VolumeSnapshotHandler
         Snapshot next = new(editor.Map.NewestSnapshot + 1, schedule.IsDue(now) ? now : now + shortestMs);
         return (schedule with { SnapshotIds = schedule.SnapshotIds.Add(next.Id) }).FindExpired(live.With(next));
     }
-
-    private static bool IsDiffBase(SnapshotRecord snapshot) => snapshot.DiffBase || snapshot.DiffBaseClients.Count > 0;
 
     private static bool CanExpire(CatalogEditor editor, CatalogVolume volume, ulong snapshot) =>
         !editor.IsSnapshotNeeded(volume, snapshot) && !IsDiffBase(volume.GetSnapshot(snapshot))
