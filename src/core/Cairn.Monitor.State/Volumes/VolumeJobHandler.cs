@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Volumes;
 
