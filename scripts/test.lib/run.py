@@ -86,6 +86,13 @@ def check_skips(tests):
                 yield f"{test.get('name')} was skipped, but its class is not in {ALLOWED_SKIPS.relative_to(ROOT)}"
 
 
+def describe_failure(test):
+    """CI shows only the end of the output, so the summary repeats the message and the lines of the test that threw it."""
+    frames = [line.strip() for line in test.findtext("failure/stack-trace", "").splitlines() if ".Tests/" in line]
+    lines = test.findtext("failure/message", "").strip().splitlines()[:6] + [frame.rsplit("/", 1)[-1] for frame in frames[:3]]
+    return test.get("name") + "".join(f"\n    {line[:400]}" for line in lines)
+
+
 def kill_descendants():
     """A test project that is killed cannot stop its clusters."""
     for environment in Path("/proc").glob("[0-9]*/environ"):
@@ -127,7 +134,7 @@ def main():
         print(f"{float(test.get('time')):6.1f} s  {test.get('name')[:160]}")
     print()
     problems = [problem for result in results for problem in result.problems] + list(check_skips(tests))
-    for problem in [test.get("name") for test in tests if test.get("result") == "Fail"] + problems:
+    for problem in [describe_failure(test) for test in tests if test.get("result") == "Fail"] + problems:
         print(f"FAILED: {problem}")
     passed, failed, skipped = count(tests)
     print("total time: {} min {} s".format(*divmod(round(time.monotonic() - started), 60)))
