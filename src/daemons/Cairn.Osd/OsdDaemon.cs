@@ -192,6 +192,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// <summary>Returns <see cref="NewestMap"/> together with some of the maps before it.</summary>
     public MapUpdate GetKnownMaps() => _maps.IsEmpty ? PersistentMapStore.ReadAll(_store)! : _maps.ToMapUpdate();
 
+    public uint AdoptedCaVersion => _identity.AdoptedCaVersion;
+
     public OsdClock Clock => _clock;
 
     public string State => _stopping.IsCancellationRequested ? "stopping" : _boot.IsUp ? "active" : "booting";

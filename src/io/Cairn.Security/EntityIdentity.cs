@@ -67,6 +67,9 @@ public sealed class EntityIdentity : IDisposable
     /// <summary>Whether the certificate was issued by the current CA.</summary>
     public bool IsIssuedByCurrentCa => Certificate.Issuer == _trustedCas.Current.Subject;
 
+    /// <summary>The version of the trusted CAs, or 0 until the certificate is from their issuing CA.</summary>
+    public uint AdoptedCaVersion => _trustedCas is var trusted && Certificate.Issuer == trusted.Current.Subject ? trusted.Version : 0;
+
     /// <summary>Whether the certificate expires soon or was issued by a CA that is being retired.</summary>
     public bool IsRenewalDue =>
         !IsEphemeral && (Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime + RenewalWindow || !IsIssuedByCurrentCa);
@@ -155,6 +158,13 @@ public sealed class EntityIdentity : IDisposable
                     throw new IdentityException(
                         ErrorCode.CertificateInvalid,
                         $"cannot use the renewed certificate: {(error.Length > 0 ? error : "it belongs to a different identity")}");
+                }
+
+                // A rotation was aborted while the renewal was in flight. The next step would lock this entity out.
+                if (renewed.Issuer != trustedCas.Current.Subject)
+                {
+                    throw new IdentityException(
+                        ErrorCode.CertificateInvalid, "cannot use the renewed certificate: the cluster has switched to another CA");
                 }
 
                 using ECDsa key = Certificate.GetECDsaPrivateKey()!;

@@ -37,6 +37,22 @@ public sealed class EntityIdentityTests : IDisposable
     }
 
     [Fact]
+    public void A_renewal_that_arrives_after_the_rotation_was_aborted_is_discarded()
+    {
+        using EntityIdentity osd = _cluster.IssueIdentity(EntityName.Osd(7));
+        using ClusterCa next = ClusterCa.CreateSuccessor(_cluster.Directory, Guid.NewGuid(), 1, TimeProvider.System);
+        X509Certificate2 original = osd.TrustedCas.Current;
+        TrustedCas switched = new(2, [next.Certificate, original]);
+        osd.Update(null, switched);
+        Assert.Equal(0u, osd.AdoptedCaVersion);
+        using X509Certificate2 late = next.Reissue(osd.Certificate, TimeProvider.System);
+
+        osd.Update(null, new TrustedCas(3, [original, next.Certificate]));
+        Assert.Throws<IdentityException>(() => osd.Update(late, switched));
+        Assert.Equal(3u, osd.AdoptedCaVersion);
+    }
+
+    [Fact]
     public void A_certificate_from_another_CA_is_rejected()
     {
         using TestCluster other = new();

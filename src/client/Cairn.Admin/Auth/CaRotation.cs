@@ -143,6 +143,7 @@ internal static class CaRotation
         using X509Certificate2 authority = X509CertificateLoader.LoadCertificate(issuer.Span);
         using ClusterCa ca = ClusterCa.Open(monitors.Config.TlsDirectory, authority);
         using EntityIdentity newIdentity = ca.CreateEphemeralIdentity(EntityName.Client("admin"), trusted, monitors.Time);
+        uint version = map.Revocations.TrustedCas!.Version;
         List<(EntityName Name, string Address)> waiting =
         [
             .. map.Monitors.Members.Select(static m => (EntityName.Monitor(m.Name), m.Address)),
@@ -150,8 +151,9 @@ internal static class CaRotation
         ];
         for (long started = monitors.Time.GetTimestamp(); ; await Task.Delay(PollInterval, monitors.Time, cancellationToken))
         {
-            bool[] reachable = await Task.WhenAll(waiting.Select(d => CanConnectAsync(d.Name, d.Address, newIdentity, cancellationToken)));
-            waiting = [.. waiting.Where((_, i) => !reachable[i])];
+            bool[] ready =
+                await Task.WhenAll(waiting.Select(d => IsReadyAsync(d.Name, d.Address, newIdentity, version, cancellationToken)));
+            waiting = [.. waiting.Where((_, i) => !ready[i])];
             if (waiting.Count == 0)
             {
                 return;
@@ -168,8 +170,9 @@ internal static class CaRotation
         }
     }
 
-    private static async Task<bool> CanConnectAsync(
-        EntityName daemon, string address, EntityIdentity identity, CancellationToken cancellationToken)
+    /// <param name="version">The version of the trusted CAs. A daemon that lacks it may be about to switch to the wrong CA.</param>
+    private static async Task<bool> IsReadyAsync(
+        EntityName daemon, string address, EntityIdentity identity, uint version, CancellationToken cancellationToken)
     {
         using GrpcChannel channel = GrpcChannelFactory.Create(HostPort.Parse(address), identity, daemon.Type);
         CallOptions options = new(deadline: identity.Time.GetDeadline(CallTimeout), cancellationToken: cancellationToken);
@@ -177,14 +180,12 @@ internal static class CaRotation
         {
             if (daemon.IsOsd)
             {
-                await new OsdAdmin.OsdAdminClient(channel).ListOpsAsync(new ListOpsRequest(), options);
-            }
-            else
-            {
-                await new MonitorService.MonitorServiceClient(channel).ProbeAsync(new ProbeRequest(), options);
+                OsdStatusReply status = await new OsdAdmin.OsdAdminClient(channel).OsdStatusAsync(new OsdStatusRequest(), options);
+                return !status.HasAdoptedCaVersion || status.AdoptedCaVersion >= version;
             }
 
-            return true;
+            ProbeReply probe = await new MonitorService.MonitorServiceClient(channel).ProbeAsync(new ProbeRequest(), options);
+            return !probe.HasAdoptedCaVersion || probe.AdoptedCaVersion >= version;
         }
         catch (RpcException e)
         {

@@ -81,7 +81,7 @@ internal sealed class MonitorDaemon(
         MonitorMetricsHandler? metricsHandler = null;
         MetricsEndpoint metrics = CreateMetricsEndpoint(() => metricsHandler!);
         MonitorStatCollector statCollector = new(settings, identity, disk, metrics, clientLimiter.RejectionLog, issuer);
-        MonStatRpcHandler monitors = new(node, feed, settings, members, leaders, clock, statCollector, historyGuard);
+        MonStatRpcHandler monitors = new(node, feed, settings, members, leaders, clock, statCollector, historyGuard, identity);
         ClockSkewTracker clocks = new(node, gateway, members, time);
         MonitorStatPoller statPoller = new(node, gateway, members, settingsProvider, statCollector, time);
         ExitReportRegistry exitReports = new(feed, members, time);

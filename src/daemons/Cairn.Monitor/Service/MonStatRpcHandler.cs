@@ -8,6 +8,7 @@ using Cairn.Monitor.Leadership;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
+using Cairn.Security;
 
 namespace Cairn.Monitor.Service;
 
@@ -20,7 +21,8 @@ internal sealed class MonStatRpcHandler(
     LeaderTracker leaders,
     ClusterClock clock,
     MonitorStatCollector statCollector,
-    MapHistoryGuard historyGuard)
+    MapHistoryGuard historyGuard,
+    EntityIdentity identity)
 {
     public MonStatReply GetMonStat()
     {
@@ -88,6 +90,7 @@ internal sealed class MonStatRpcHandler(
         reply.LastEntry = (ulong)index;
         reply.LastTerm = (ulong)term;
         reply.IsNew = node.IsNew;
+        reply.AdoptedCaVersion = identity.AdoptedCaVersion;
         reply.Stat.DivergedEpoch = node.HasDiverged ? reply.Epoch : 0;
         return reply;
     }

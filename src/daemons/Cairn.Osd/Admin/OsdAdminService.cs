@@ -206,6 +206,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             Pgs = (uint)daemon.Shards.All.Sum(static s => s.Stats.Pgs),
             UptimeMs = (ulong)daemon.Clock.MonotonicMs,
             Usage = ProcessUsageSampler.Sample(),
+            AdoptedCaVersion = daemon.AdoptedCaVersion,
         });
 
     private static ListInconsistentReply.Types.Object ToWire(InconsistentObject found)
