@@ -123,16 +123,15 @@ public sealed partial class Volume : IAsyncDisposable
     }
 
     /// <summary>
-    /// Lists the data extents and holes in a range, in order and without gaps. Adjacent extents are never of the same kind. Concurrent
-    /// writes may or may not be reflected.
+    /// Lists the data extents and holes in a range, in order and without gaps. Adjacent extents are never of the same kind, and meet at a
+    /// multiple of 4 KiB. Concurrent writes may or may not be reflected.
     /// </summary>
-    public IAsyncEnumerable<VolumeExtent> MapAsync(
-        long offset, long length, CancellationToken cancellationToken = default) =>
-        Extents.GetExtentsAsync(offset, length, cancellationToken);
+    public IAsyncEnumerable<VolumeExtent> MapAsync(long offset, long length, CancellationToken cancellationToken = default) =>
+        BlockExtents.ListAsync(offset, length, Size, (from, to) => Extents.GetExtentsAsync(from, to, cancellationToken));
 
     /// <summary>
-    /// Lists the extents in a range that may have changed since a snapshot, in order and exact to at least 4 KiB. Its cost depends only
-    /// on the amount of change. Concurrent writes may or may not be reflected.
+    /// Lists the 4 KiB blocks in a range that may have changed since a snapshot, as extents in order. Its cost depends only on the amount
+    /// of change. Concurrent writes may or may not be reflected.
     /// </summary>
     /// <param name="since">The snapshot ID (<see cref="VolumeSnapshot.Id"/>), or null to list all data in the volume.</param>
     /// <param name="offset">The start of the range.</param>
@@ -145,7 +144,9 @@ public sealed partial class Volume : IAsyncDisposable
     /// <exception cref="SnapshotNotFoundException">The snapshot no longer exists.</exception>
     public IAsyncEnumerable<VolumeExtent> MapChangesAsync(
         long? since, long offset, long length, CancellationToken cancellationToken = default) =>
-        Changes.GetChangedExtentsAsync(since, offset, length, cancellationToken);
+        since is { } id
+            ? BlockExtents.ListAsync(offset, length, Size, (from, to) => Changes.GetChangedExtentsAsync(id, from, to, cancellationToken))
+            : MapAsync(offset, length, cancellationToken).Where(static e => e.IsData);
 
     /// <summary>Acquires the exclusive lock now instead of at the first write.</summary>
     /// <inheritdoc cref="ExclusiveLock.AcquireAsync(Func{NamespaceLock, string})"/>

@@ -20,6 +20,24 @@ public sealed class ChangedExtentTests
             await volume.MapChangesAsync(since.Id, 0, volume.Size).ToListAsync());
     });
 
+    [Fact]
+    public void A_block_that_is_partly_written_or_zeroed_is_data_throughout() => Simulate(async world =>
+    {
+        await using Volume volume = await world.CreateAsync(ObjectSize);
+        await volume.WriteAsync(4 * Block, Bytes(1, 4 * Block));
+        VolumeSnapshot since = await world.Pool.Snapshots.CreateAsync("v");
+        await volume.WriteAsync(100, Bytes(2, 300));
+        await volume.WriteZeroesAsync((4 * Block) + 100, 2 * Block);
+
+        Assert.Equal(
+            [new VolumeExtent(0, Block, true), new(Block, 3 * Block, false)], await volume.MapAsync(0, 4 * Block).ToListAsync());
+        Assert.Equal([new VolumeExtent(10, 20, true)], await volume.MapAsync(10, 20).ToListAsync());
+        Assert.Equal([new VolumeExtent(512, 512, true)], await volume.MapChangesAsync(since.Id, 512, 512).ToListAsync());
+        Assert.Equal(
+            [new VolumeExtent(0, Block, true), new(4 * Block, Block, true), new(5 * Block, Block, false), new(6 * Block, Block, true)],
+            await volume.MapChangesAsync(since.Id, 0, volume.Size).ToListAsync());
+    });
+
     [Theory]
     [InlineData("7fffffffffffffff")]
     [InlineData("ffffffffffffffff")]

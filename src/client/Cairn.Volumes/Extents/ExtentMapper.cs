@@ -20,14 +20,10 @@ internal sealed class ExtentMapper(Volume volume)
 
     private readonly int _shift = int.Log2(volume.Info.ObjectSize);
 
-    /// <inheritdoc cref="Volume.MapAsync"/>
+    /// <summary>Lists the data extents and holes of a range, exact to the byte.</summary>
     public async IAsyncEnumerable<VolumeExtent> GetExtentsAsync(
-        long offset, long length, [EnumeratorCancellation] CancellationToken cancellationToken)
+        long offset, long end, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        ArgumentOutOfRangeException.ThrowIfNegative(offset);
-        ArgumentOutOfRangeException.ThrowIfNegative(length);
-        long end = offset + Math.Min(length, volume.Size - offset);
-        VolumeExtent last = new(offset, 0, false);
         (ParentLayer? Parent, long First, BitArray Exists) found = (null, 0, new BitArray(0));
         long[]? listed = (end - offset) >> _shift > ObjectBitmap.MaxProbedObjects
             ? await ListObjectsAsync(cancellationToken).NoContext()
@@ -55,20 +51,8 @@ internal sealed class ExtentMapper(Volume volume)
                 }).NoContext();
             foreach (VolumeExtent extent in batch)
             {
-                if (extent.IsData == last.IsData || last.Length == 0)
-                {
-                    last = new VolumeExtent(last.Offset, last.Length + extent.Length, extent.IsData);
-                    continue;
-                }
-
-                yield return last;
-                last = extent;
+                yield return extent;
             }
-        }
-
-        if (last.Length > 0)
-        {
-            yield return last;
         }
     }
 

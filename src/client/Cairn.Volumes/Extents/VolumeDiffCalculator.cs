@@ -16,52 +16,19 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     /// <summary>The latest comparison of two snapshots. They are immutable, and backups query them range by range.</summary>
     private volatile Tuple<Volume, long[]>? _cached;
 
-    /// <inheritdoc cref="Volume.MapChangesAsync"/>
+    /// <summary>Lists the extents that have changed since a snapshot, in all objects that overlap a range.</summary>
     public async IAsyncEnumerable<VolumeExtent> GetChangedExtentsAsync(
-        long? since, long offset, long length, [EnumeratorCancellation] CancellationToken cancellationToken)
+        long since, long offset, long end, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        ArgumentOutOfRangeException.ThrowIfNegative(offset);
-        ArgumentOutOfRangeException.ThrowIfNegative(length);
-        if (since is not { } from)
-        {
-            await foreach (VolumeExtent extent in volume.MapAsync(offset, length, cancellationToken).NoContext())
-            {
-                if (extent.IsData)
-                {
-                    yield return extent;
-                }
-            }
-
-            yield break;
-        }
-
-        long end = offset + Math.Min(length, volume.Size - offset);
-        VolumeExtent last = default;
-        (Volume earlier, long[] changed) = await ListChangedObjectsAsync(from, cancellationToken).NoContext();
+        (Volume earlier, long[] changed) = await ListChangedObjectsAsync(since, cancellationToken).NoContext();
         foreach (long[] batch in changed.Where(n => (n + 1) << _shift > offset && n << _shift < end).Chunk(ExtentMapper.MapBatchSize))
         {
             cancellationToken.ThrowIfCancellationRequested();
             foreach (VolumeExtent extent in (await Task.WhenAll(batch.Select(n => GetChangedObjectExtentsAsync(n, earlier))).NoContext())
-                .SelectMany(static e => e).Select(e => Clip(e, offset, end)).Where(static e => e.Length > 0))
+                .SelectMany(static e => e))
             {
-                if (extent.IsData == last.IsData && extent.Offset == last.Offset + last.Length)
-                {
-                    last = last with { Length = last.Length + extent.Length };
-                    continue;
-                }
-
-                if (last.Length > 0)
-                {
-                    yield return last;
-                }
-
-                last = extent;
+                yield return extent;
             }
-        }
-
-        if (last.Length > 0)
-        {
-            yield return last;
         }
     }
 
@@ -113,12 +80,6 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         IReadOnlyList<ObjectRange> changed = await QueryObjectAsync(
             objects => objects.GetChangedRangesAsync(ObjectNames.Get(number), since, all.End), [all]).NoContext();
         return ToVolumeRanges(number, [.. changed, all with { Offset = await GetObjectSizeAsync(number).NoContext() ?? 0 }]);
-    }
-
-    private static VolumeExtent Clip(VolumeExtent extent, long from, long to)
-    {
-        (long start, long end) = (Math.Max(extent.Offset, from), Math.Min(extent.Offset + extent.Length, to));
-        return new VolumeExtent(start, Math.Max(0, end - start), extent.IsData);
     }
 
     /// <summary>Whether two blocks read the same. Either may be shorter than the other, and continues with zeros.</summary>
