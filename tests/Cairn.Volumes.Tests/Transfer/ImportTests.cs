@@ -20,6 +20,19 @@ public sealed class ImportTests
     });
 
     [Fact]
+    public void A_diff_from_a_copy_applies_to_the_unnamed_snapshot_that_the_copy_was_made_from() => Simulate(async world =>
+    {
+        await world.CreateFilledAsync(1, objects: 2);
+        VolumeSnapshot unnamed = await world.Pool.Snapshots.CreateAsync("v");
+        MemoryStream CreateFailback() => CreateDiff($"snapshot-{unnamed.Id}", "back", Size);
+        await FailsAsync(ErrorCode.DiffMismatch, world.Pool.Transfer.ImportDiffAsync("v", CreateFailback()));
+
+        await world.Pool.Transfer.ExportDiffAsync("v", new MemoryStream(), null, unnamed.Label);
+        await world.Pool.Transfer.ImportDiffAsync("v", CreateFailback());
+        AssertBytes([.. Bytes(9, Block), .. Bytes(1, Size - Block)], await world.ReadAsync());
+    });
+
+    [Fact]
     public void An_import_that_was_killed_cannot_be_opened_and_can_be_repeated_at_once() => Simulate(async world =>
     {
         VolumeProcess host = await world.AddHostAsync("killed");

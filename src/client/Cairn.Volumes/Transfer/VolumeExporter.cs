@@ -65,7 +65,7 @@ internal sealed class VolumeExporter(VolumePool pool)
                     .NoContext();
                 await output.WriteAsync(new[] { RbdDiff.Tag.End }, cancellationToken).NoContext();
                 await output.FlushAsync(cancellationToken).NoContext();
-                if (end is not null && (end.IsScheduled || start is { IsScheduled: true }))
+                if (end is not null && (end.Name.Length == 0 || start?.Name.Length == 0))
                 {
                     VolumeMarkDiffBase mark = new() { Previous = (ulong)(start?.Id ?? 0) };
                     await pool.SendAsync(info, new() { Snapshot = $"{end.Id}", MarkDiffBase = mark }, cancellationToken).NoContext();
@@ -86,8 +86,9 @@ internal sealed class VolumeExporter(VolumePool pool)
     }
 
     /// <summary>A snapshot ID is meaningful only in this cluster, so an unnamed snapshot is given a name.</summary>
-    private static string? GetExportName(VolumeSnapshot? snapshot) =>
-        snapshot is null ? null : snapshot.Name.Length > 0 ? snapshot.Name : $"snapshot-{snapshot.Id}";
+    public static string GetExportName(string name, long id) => name.Length > 0 ? name : $"snapshot-{id}";
+
+    private static string? GetExportName(VolumeSnapshot? snapshot) => snapshot is null ? null : GetExportName(snapshot.Name, snapshot.Id);
 
     /// <summary>Reads the extents concurrently, and writes them one at a time and in order.</summary>
     private static Task CopyAsync(

@@ -78,12 +78,13 @@ internal sealed class VolumeImporter(VolumePool pool)
         Volume current, VolumeInfo volume, string? from, ulong fromId, CancellationToken cancellationToken)
     {
         Volume? baseline = from is null ? null : current.AtSnapshot((long)fromId);
+        string? label = from == VolumeExporter.GetExportName("", (long)fromId) ? $"{fromId}" : from;
         VolumeException CreateMismatch() => new(
             ErrorCode.DiffMismatch,
             from is null
                 ? $"cannot import a full diff into volume {volume}: it already contains data; specify a new volume"
                 : $"volume {volume} has changed since the diff's base snapshot '{from}'; "
-                    + $"run 'cairn volume restore {volume}@{from}' to discard those changes");
+                    + $"run 'cairn volume restore {volume}@{label}' to discard those changes");
         if (baseline is not null && baseline.Size != current.Size)
         {
             throw CreateMismatch();
@@ -140,7 +141,11 @@ internal sealed class VolumeImporter(VolumePool pool)
                 $"this diff has already been applied: volume {volume} has a snapshot '{header.To}'", ErrorCode.SnapshotExists);
         }
 
-        ulong fromId = header.From is null ? 0 : found.Snapshots.FirstOrDefault(s => s.Name == header.From) is { } snapshot
+        // A diff that returns from a copy may be based on an unnamed snapshot. Only one that was exported can be meant: the ID of any
+        // other may match by chance.
+        var bases = found.Snapshots.Where(s => s.Name == header.From)
+            .Concat(found.Snapshots.Where(s => s.DiffBase && VolumeExporter.GetExportName(s.Name, (long)s.Id) == header.From));
+        ulong fromId = header.From is null ? 0 : bases.FirstOrDefault() is { } snapshot
             ? snapshot.Id
             : throw new VolumeException(
                 ErrorCode.DiffMismatch,
