@@ -8,6 +8,16 @@ namespace Cairn.Volumes.Tests;
 public sealed class ConcurrentOperationTests
 {
     [Fact]
+    public void Concurrent_increments_add_up() => Simulate(async world =>
+    {
+        await world.Pool.CreateAsync("v", ObjectSize);
+        VolumePool other = (await world.AddHostAsync("other")).Pool;
+        await Task.WhenAll(world.Pool.GrowAsync("v", Block), other.GrowAsync("v", Block), other.GrowAsync("v", 1));
+        Assert.Equal(ObjectSize + (3 * Block), (await other.GetAsync("v")).Size);
+        await FailsAsync(ErrorCode.InvalidArgument, other.GrowAsync("v", long.MaxValue));
+    });
+
+    [Fact]
     public void An_in_flight_read_from_the_parent_survives_removal_of_the_parent_snapshot() => Simulate(async world =>
     {
         await world.CreateCloneAsync(objects: 1);

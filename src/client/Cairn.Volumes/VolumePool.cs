@@ -136,25 +136,33 @@ public sealed class VolumePool
     {
         VolumeInfo current = await GetAsync(volume, cancellationToken).NoContext();
         bool shrinks = allowShrink && size <= current.Size - BlockBytes;
-        bool isUnfinished = current.DataEnd > current.Size || current.Operation == VolumeOperation.Shrink;
-        if (shrinks || (isUnfinished && size > current.Size - BlockBytes))
+        if (shrinks || (IsShrinkUnfinished(current) && size > current.Size - BlockBytes))
         {
-            // The data beyond the end would otherwise reappear when the volume grows.
-            VolumeBeginJob shrink = new() { Kind = VolumeJobKind.Shrink, Size = shrinks ? (ulong)size : VolumeNames.MaxSize };
-            RunningJob job = await BeginJobAsync(current, new() { BeginJob = shrink, Force = force }, cancellationToken).NoContext();
-            await using (job.NoContext())
-            {
-                current = ToInfo(await job.FinishAsync(cancellationToken).NoContext());
-            }
+            current = await ShrinkAsync(current, shrinks ? (ulong)size : VolumeNames.MaxSize, force, cancellationToken).NoContext();
         }
 
-        if (!shrinks || current.Size < size)
+        return shrinks && current.Size >= size
+            ? current
+            : await GrowAsync(current, new VolumeUpdate { Size = (ulong)size }, cancellationToken).NoContext();
+    }
+
+    /// <summary>Adds space to a volume, like <see cref="ResizeAsync"/>. The increments of concurrent calls add up.</summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="increment">The number of bytes to add, rounded up to a multiple of 4 KiB.</param>
+    /// <param name="force">Whether to complete an interrupted shrink even if the volume is open.</param>
+    /// <param name="cancellationToken">Cancels the wait. The volume may still grow.</param>
+    /// <exception cref="VolumeException">The volume would exceed the maximum size.</exception>
+    public async Task<VolumeInfo> GrowAsync(
+        VolumeReference volume, long increment, bool force = false, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(increment);
+        VolumeInfo current = await GetAsync(volume, cancellationToken).NoContext();
+        if (IsShrinkUnfinished(current))
         {
-            current = await ChangeAsync(current, new() { Update = new VolumeUpdate { Size = (ulong)size } }, cancellationToken).NoContext();
-            await Catalog.RefreshHandlesAsync(current).WaitAsync(cancellationToken).NoContext();
+            await ShrinkAsync(current, VolumeNames.MaxSize, force, cancellationToken).NoContext();
         }
 
-        return current;
+        return await GrowAsync(current, new VolumeUpdate { SizeIncrement = (ulong)increment }, cancellationToken).NoContext();
     }
 
     /// <summary>
@@ -251,6 +259,27 @@ public sealed class VolumePool
             }
         }
         while (page.NextId.Length > 0);
+    }
+
+    /// <summary>Whether there may be data beyond the end, which would reappear if the volume grew.</summary>
+    private static bool IsShrinkUnfinished(VolumeInfo volume) => volume.DataEnd > volume.Size || volume.Operation == VolumeOperation.Shrink;
+
+    /// <summary>Reduces the size to at most <paramref name="size"/>, and removes the data beyond the end.</summary>
+    private async Task<VolumeInfo> ShrinkAsync(VolumeInfo volume, ulong size, bool force, CancellationToken cancellationToken)
+    {
+        VolumeBeginJob shrink = new() { Kind = VolumeJobKind.Shrink, Size = size };
+        RunningJob job = await BeginJobAsync(volume, new() { BeginJob = shrink, Force = force }, cancellationToken).NoContext();
+        await using (job.NoContext())
+        {
+            return ToInfo(await job.FinishAsync(cancellationToken).NoContext());
+        }
+    }
+
+    private async Task<VolumeInfo> GrowAsync(VolumeInfo volume, VolumeUpdate update, CancellationToken cancellationToken)
+    {
+        volume = await ChangeAsync(volume, new() { Update = update }, cancellationToken).NoContext();
+        await Catalog.RefreshHandlesAsync(volume).WaitAsync(cancellationToken).NoContext();
+        return volume;
     }
 
     /// <summary>Sends a command that fences handles, and waits until every PG enforces that. A PG that is down delays this.</summary>

@@ -15,10 +15,10 @@ internal static class VolumeCommands
     [
         Define(
             "create", "Create a volume. It uses no space until data is written.", Volume,
-            Value("size", "Volume size, for example 100G, 1.5TiB or 4096.", static text => ParseSize(text, allowChange: false)),
+            Value("size", "Volume size, for example 100G, 1.5TiB or 4096.", static text => ParseSize(text, allowIncrement: false).Bytes),
             Bytes("--object-size", "Size of the volume's backing objects; must be a power of two.", "4MiB", 32 << 20),
             (cli, path, size, objectSize) => ChangeAsync(
-                cli, path, pool => pool.CreateAsync(path.Name, size(0), (int)objectSize, cli.Token), v =>
+                cli, path, pool => pool.CreateAsync(path.Name, size, (int)objectSize, cli.Token), v =>
                     $"created volume {v} ({FormatBytes(v.Size)})")),
         Define(
             "ls", "List volumes and show the state and exclusive lock owner of each.",
@@ -34,25 +34,21 @@ internal static class VolumeCommands
                 await cli.Show(VolumeView.From(await cli.Admin.Volumes.GetAsync(path, countSpace: true, cli.Token)), v => v.Format())),
         Define(
             "resize", "Resize a volume. A volume can be grown while it is in use.", Volume,
-            Value("size", "New size (200G, 1.5TiB), or an amount to add (+50G).", static text => ParseSize(text, allowChange: true)),
+            Value("size", "New size (200G, 1.5TiB), or an amount to add (+50G).", static text => ParseSize(text, allowIncrement: true)),
             Flag("--allow-shrink", "Allow the volume to shrink. Data beyond the new size is lost. The volume must not be in use."),
             Evict("Shrink the volume even if it is open."),
-            async (cli, path, size, shrink, force) =>
-            {
-                (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
-                volume = await pool.ResizeAsync(volume, size(volume.Size), shrink, force, cli.Token);
-                await Show(cli, volume, $"resized volume {volume} to {FormatBytes(volume.Size)}");
-            }),
+            (cli, path, size, shrink, force) => ChangeAsync(
+                cli, path,
+                pool => size.IsIncrement
+                    ? pool.GrowAsync(path.Name, size.Bytes, force, cli.Token)
+                    : pool.ResizeAsync(path.Name, size.Bytes, shrink, force, cli.Token),
+                static v => $"resized volume {v} to {FormatBytes(v.Size)}")),
         Define(
             "rename", "Rename a volume, even while it is in use.", Volume,
             Text("new-name", "New name of the volume, within the same pool."),
-            (cli, path, name) => VolumePath.Parse(name) is { } to && (to.Pool != path.Pool || to.Snapshot is not null)
-                ? throw new AdminException(
-                    ErrorCode.InvalidArgument,
-                    "cannot move a volume to another pool by renaming it; copy it with 'cairn volume export' and 'cairn volume import'")
-                : ChangeAsync(
-                    cli, path, pool => pool.RenameAsync(path.Name, VolumePath.Parse(name)?.Name ?? name, cli.Token), v =>
-                        $"renamed volume {path} to {v}")),
+            (cli, path, name) => ChangeAsync(
+                cli, path, pool => pool.RenameAsync(path.Name, ParseNewName(path, name)!, cli.Token),
+                v => $"renamed volume {path} to {v}")),
         Define(
             "set", "Set a volume's I/O limits, lock mode or labels, even while the volume is in use.", Volume,
             Text("variable", "Setting: iops (operations per second), bps (bytes per second), lock, or label."),
@@ -75,10 +71,15 @@ internal static class VolumeCommands
 
     private static Command Remove => Define(
         "rm", "Move a volume to the trash. By default, it can be restored for 7 days.", Volume,
-        Duration("--retention", "Time to keep the volume in the trash; 0s deletes it immediately. Default: 7d.", "7d"),
+        Value<TimeSpan?>(
+            "--retention TIME", "Time to keep the volume in the trash, with a unit; 0s deletes it immediately. Default: 7d.",
+            static text => QuantityParser.ParseDuration(text) is { } time && (time == TimeSpan.Zero || char.IsLetter(text[^1]))
+                ? time
+                : throw Invalid("retention", text, "a number and a unit, such as 12h or 7d")),
         Evict("Remove the volume even if it or one of its snapshots is open."),
-        async (cli, path, retention, force) =>
+        async (cli, path, given, force) =>
         {
+            TimeSpan retention = given ?? VolumeTrash.DefaultRetention;
             (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
             await pool.RemoveAsync(volume, retention, force, cli.Token);
             await Show(cli, volume, retention > TimeSpan.Zero && volume.Operation != VolumeOperation.Import
@@ -103,8 +104,8 @@ internal static class VolumeCommands
             "restore", "Restore a volume from the trash.",
             PathOf("volume", "Original name of the volume, as POOL/NAME. If the name is ambiguous, use POOL/ID."),
             Text("new-name", "Name of the restored volume. Default: its original name.").Optional(),
-            (cli, path, name) =>
-                ChangeAsync(cli, path, pool => pool.Trash.RestoreAsync(path.Name, name, cli.Token), v => $"restored volume {v}")),
+            (cli, path, name) => ChangeAsync(
+                cli, path, pool => pool.Trash.RestoreAsync(path.Name, ParseNewName(path, name), cli.Token), v => $"restored volume {v}")),
         Define(
             "purge", "Permanently delete a volume from the trash. This cannot be undone.",
             PathOf("volume", "Original name or ID of the volume, as POOL/NAME or POOL/ID."),
@@ -183,14 +184,20 @@ internal static class VolumeCommands
 
     public static Task Show(Invocation cli, string message) => cli.Show(new MessageView(message), _ => [message]);
 
-    /// <returns>A function that computes the new size from the current one.</returns>
-    private static Func<long, long> ParseSize(string text, bool allowChange)
+    private static (long Bytes, bool IsIncrement) ParseSize(string text, bool allowIncrement)
     {
-        int sign = !allowChange ? 0 : text.StartsWith('+') ? 1 : text.StartsWith('-') ? -1 : 0;
-        long bytes = QuantityParser.ParseBytes(text[Math.Abs(sign)..])
-            ?? throw Invalid("size", text, $"a value such as 100G, 1.5TiB or 4096{(allowChange ? ", or an increment such as +50G" : "")}");
-        return current => sign == 0 ? bytes : current + (sign * bytes);
+        bool isIncrement = allowIncrement && text.StartsWith('+');
+        long bytes = QuantityParser.ParseBytes(isIncrement ? text[1..] : text) ?? throw Invalid(
+            "size", text, $"a value such as 100G, 1.5TiB or 4096{(allowIncrement ? ", or an increment such as +50G" : "")}");
+        return (bytes, isIncrement);
     }
+
+    /// <summary>The new name may repeat the pool.</summary>
+    private static string? ParseNewName(VolumePath old, string? name) => VolumePath.Parse(name ?? "") is not { } to ? name
+        : to.Pool == old.Pool && to.Snapshot is null ? to.Name
+        : throw new AdminException(
+            ErrorCode.InvalidArgument,
+            "cannot move a volume to another pool by renaming it; copy it with 'cairn volume export' and 'cairn volume import'");
 
     private static VolumeSettings ParseSetting(string variable, string value)
     {

@@ -181,7 +181,9 @@ internal static class VolumeCommandHandler
 
         VolumeRefusedException.ThrowIf(
             Math.Max(update.OperationsPerSecond, update.BytesPerSecond) > long.MaxValue ? "I/O limits must not be negative" : null);
-        volume = update.HasSize ? Grow(editor, volume, update.Size) : volume;
+        volume = update.HasSize ? Grow(editor, volume, update.Size)
+            : update.HasSizeIncrement ? Grow(editor, volume, volume.Record.Size + Math.Min(update.SizeIncrement, VolumeNames.MaxSize))
+            : volume;
         volume = editor.Update(volume, record =>
         {
             record.Name = update.HasName ? update.Name : record.Name;
