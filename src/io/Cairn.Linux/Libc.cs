@@ -12,6 +12,10 @@ public static unsafe partial class Libc
     [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int openat(SafeHandle directory, string path, int flags, int mode);
 
+    /// <returns>The result, which the marshaller frees.</returns>
+    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial string? realpath(string path, nint buffer);
+
     [LibraryImport("libc")]
     public static partial uint geteuid();
 

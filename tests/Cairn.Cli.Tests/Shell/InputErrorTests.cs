@@ -32,6 +32,27 @@ public sealed class InputErrorTests : IAsyncDisposable
     }
 
     [Theory]
+    [InlineData("volume export data/v --sparse", "'--sparse'")]
+    [InlineData("get name -x -p data", "'-x'")]
+    [InlineData("volume rm data/v --retention 7", "7d")]
+    [InlineData("volume resize data/v -10M", "+50G")]
+    public async Task Input_that_could_be_misread_destructively_is_rejected(string command, string expected)
+    {
+        (_, _, string error) = await _world.RunAsync(command.Split(' '));
+        ErrorAssert.Printed(ErrorCode.Usage, error, expected);
+    }
+
+    [Fact]
+    public async Task The_parent_of_a_linked_directory_is_the_parent_of_its_target()
+    {
+        string root = _world.TempDir.Path;
+        Directory.CreateDirectory($"{root}/disk/backup");
+        File.CreateSymbolicLink($"{root}/backup", "disk/backup");
+        await _world.RunAsync("crush", "build", "--num-osds", "2", "root", "straw2", "0", "-o", $"{root}/backup/../map");
+        Assert.Equal((true, false), (File.Exists($"{root}/disk/map"), File.Exists($"{root}/map")));
+    }
+
+    [Theory]
     [InlineData("tuesday")]
     [InlineData("data/v@")]
     public async Task An_invalid_end_of_a_volume_diff_is_rejected(string to)

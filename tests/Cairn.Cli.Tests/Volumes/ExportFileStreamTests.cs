@@ -40,6 +40,40 @@ public sealed class ExportFileStreamTests : IDisposable
     }
 
     [Fact]
+    public void A_relative_link_in_a_linked_directory_leads_where_the_kernel_says()
+    {
+        string root = _directory.Path;
+        Directory.CreateDirectory($"{root}/disk/backup");
+        File.CreateSymbolicLink($"{root}/backup", "disk/backup");
+        File.CreateSymbolicLink($"{root}/disk/backup/latest", "../image");
+        string unrelated = _directory.Write("image", "precious");
+        using (ExportFileStream output = ExportFileStream.Open($"{root}/backup/latest", size: 0))
+        {
+            output.Write("new"u8);
+            output.Commit();
+        }
+
+        Assert.Equal(("precious", "new"), (File.ReadAllText(unrelated), File.ReadAllText($"{root}/disk/image")));
+    }
+
+    [Fact]
+    public void An_open_descriptor_is_written_in_place()
+    {
+        string path = _directory.Write("backup", "last night");
+        FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
+        using StreamReader held = new(file);
+        File.Delete(path);
+        using (ExportFileStream output = ExportFileStream.Open($"/dev/fd/{file.SafeFileHandle.DangerousGetHandle()}", 0))
+        {
+            output.Write("new"u8);
+            output.Commit();
+        }
+
+        Assert.Equal("new", held.ReadToEnd());
+        Assert.Empty(Directory.GetFiles(_directory.Path));
+    }
+
+    [Fact]
     public void The_umask_does_not_change_the_permissions_of_a_file_that_is_replaced()
     {
         const UnixFileMode Everyone = (UnixFileMode)0b110_110_110;

@@ -5,7 +5,8 @@ namespace Cairn.Admin.Files;
 
 /// <summary>
 /// The destination of an export. A regular file is written beside its path and renamed by <see cref="Commit"/>, so a failed export leaves
-/// the previous file intact. Devices and pipes are written directly, and are not seekable, so that holes overwrite their contents.
+/// the previous file intact. Devices, pipes and open descriptors are written directly, and are not seekable, so that holes overwrite their
+/// contents.
 /// </summary>
 internal sealed class ExportFileStream : Stream
 {
@@ -40,30 +41,28 @@ internal sealed class ExportFileStream : Stream
     /// <exception cref="AdminException">The path is a directory, or a block device that is too small.</exception>
     public static ExportFileStream Open(string path, long size)
     {
-        if (Directory.Exists(path))
+        if (path.Length == 0 || Directory.Exists(path))
         {
-            throw new AdminException(ErrorCode.InvalidArgument, $"{path} is a directory; specify the name of a file");
+            throw new AdminException(ErrorCode.InvalidArgument, $"'{path}' is a directory; specify the name of a file");
         }
 
         FileModeInfo? existing = FileModeInfo.FromPath(path);
-        if (existing is null or { IsRegularFile: true })
+        if (existing is null or { IsRegularFile: true } && KernelPath.FollowLinks(path) is { } target)
         {
             // A symbolic link is kept, and so are the owner and the permissions of the file that is replaced.
-            string target = new FileInfo(path) is { LinkTarget: not null } link ? link.ResolveLinkTarget(true)!.FullName : path;
             FileStreamOptions options = new()
             {
                 Mode = FileMode.CreateNew, Access = FileAccess.Write, BufferSize = 0,
                 UnixCreateMode = existing is null ? null : UnixFileMode.UserRead | UnixFileMode.UserWrite,
             };
-            string directory = Path.GetDirectoryName(Path.GetFullPath(target))!;
-            FileStream partial = !Directory.Exists(directory)
-                ? throw new DirectoryNotFoundException($"cannot write {path}: the directory {directory} does not exist")
-                : new(Path.Combine(directory, $"cairn-export-{Guid.NewGuid():N}.partial"), options);
+            FileStream partial = new(Path.Combine(Path.GetDirectoryName(target)!, $"cairn-export-{Guid.NewGuid():N}.partial"), options);
             FileOwnership.Inherit(target, partial.SafeFileHandle);
             return new ExportFileStream(partial, target, isDisk: false);
         }
 
-        FileStream file = new(path, FileMode.Open, FileAccess.Write, FileShare.None, bufferSize: 0);
+        (FileMode mode, FileShare share) =
+            existing is { IsRegularFile: true } ? (FileMode.Truncate, FileShare.ReadWrite) : (FileMode.Open, FileShare.None);
+        FileStream file = new(path, mode, FileAccess.Write, share, bufferSize: 0);
         long? capacity = GetDiskSize(file);
         if (capacity < size)
         {

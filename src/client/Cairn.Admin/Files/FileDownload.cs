@@ -15,11 +15,11 @@ internal static class FileDownload
     public static async Task DownloadToPathAsync(
         StripedObject source, string path, IProgress<long> progress, CancellationToken cancellationToken)
     {
-        if (FileModeInfo.FromPath(path) is { IsRegularFile: false } && (new FileInfo(path).LinkTarget is null || IsDevOrProcPath(path)))
+        FileModeInfo? kind = FileModeInfo.FromPath(path);
+        if (kind is not null && (new FileInfo(path).LinkTarget is null ? !kind.Value.IsRegularFile : IsDevOrProcPath(path)))
         {
             await using FileStream existing = new(
-                path,
-                new FileStreamOptions { Mode = FileMode.Open, Access = FileAccess.Write, Share = FileShare.ReadWrite, BufferSize = 0 });
+                path, kind.Value.IsRegularFile ? FileMode.Truncate : FileMode.Open, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
             await source.DownloadToAsync(existing, progress, cancellationToken);
         }
         else if (await DownloadAtomicallyAsync(source, path, progress, cancellationToken) is { } special)
@@ -29,12 +29,11 @@ internal static class FileDownload
     }
 
     /// <summary>
-    /// Whether a path is in /dev or /proc, where the links that a shell passes for pipes are. Only those links are followed: others may
-    /// have come from an object and could point to any device.
+    /// Whether a link is one that a shell passes for a descriptor, or names a device. Only those links are followed: others may have come
+    /// from an object and could point to any file.
     /// </summary>
     private static bool IsDevOrProcPath(string path) =>
-        Path.GetFullPath(path) is var full && (
-            full.StartsWith("/dev/", StringComparison.Ordinal) || full.StartsWith("/proc/", StringComparison.Ordinal));
+        Path.GetFullPath(path).Split('/') is [_, "dev" or "proc", not "shm", ..];
 
     /// <returns>The link or directory that the caller still has to create, or null if the object was a regular file.</returns>
     public static async Task<DeferredFileEntry?> DownloadAtomicallyAsync(

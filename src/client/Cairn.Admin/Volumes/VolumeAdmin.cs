@@ -121,6 +121,11 @@ public sealed class VolumeAdmin
                 $"snapshot {since} is newer than {until}; specify the earlier one first: 'cairn volume diff {until} {since}'");
         }
 
+        if (since.Id == until?.Id)
+        {
+            return [];
+        }
+
         await using Volume volume = until is null
             ? await volumes.OpenAsync(since.Volume, readOnly: true, cancellationToken)
             : await volumes.Snapshots.OpenAsync(since.Volume, $"{until.Id}", cancellationToken);

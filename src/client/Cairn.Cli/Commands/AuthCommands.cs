@@ -12,7 +12,7 @@ internal static class AuthCommands
     {
         get
         {
-            var given = Text("--tls-dir DIR",
+            var given = LocalPath("--tls-dir DIR",
                 "Directory that contains the CA certificate and key. Default: tls_dir from the configuration.");
             return Combine([given], cli => given.Get(cli) is { } directory ? Path.GetFullPath(directory) : cli.Admin.Auth.TlsDirectory);
         }
@@ -77,7 +77,7 @@ internal static class AuthCommands
         Define(
             "issue", "Issue a certificate and key to an entity, and revoke its previous certificates.",
             Request, TlsDirectory,
-            Text("--output-dir DIR", "Directory to write the new files to. Default: the directory that contains ca.crt."),
+            LocalPath("--output-dir DIR", "Directory to write the new files to. Default: the directory that contains ca.crt."),
             Flag("--offline",
                 "Do not contact the monitors or revoke anything. Use this before the cluster is running. Requires the CA key."),
             Flag("--if-needed", "Do nothing if the entity already has a valid certificate in the target directory."),

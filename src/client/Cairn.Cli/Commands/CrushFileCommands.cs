@@ -15,9 +15,9 @@ internal static class CrushFileCommands
 {
     private const string MapDescription = "CRUSH map file, text or compiled, or - for standard input.";
 
-    public static Parameter<CrushMap> MapFile => Map(Text("map", MapDescription));
+    public static Parameter<CrushMap> MapFile => Map(LocalPath("map", MapDescription));
 
-    public static Parameter<string> Output => Text("-o --output FILE", "Output file. Default: standard output.");
+    public static Parameter<string> Output => LocalPath("-o --output FILE", "Output file. Default: standard output.");
 
     private static Parameter<int?> PoolId =>
         Value<int?>("--pool-id ID", "Hash this pool ID into each CRUSH input value, to reproduce the PG placement of that pool.");
@@ -97,7 +97,7 @@ internal static class CrushFileCommands
     private static Command DefineTest()
     {
         static Parameter<int?> Number(string usage, string description) => Value<int?>(usage, description);
-        Parameter<CrushMap> input = Map(Text("-i --input FILE", MapDescription).Required());
+        Parameter<CrushMap> input = Map(LocalPath("-i --input FILE", MapDescription).Required());
         Parameter<int?> rule = Number("--rule ID", "ID of the rule to test. Default: all rules."),
             minRule = Number("--min-rule ID", "ID of the first rule to test."), maxRule =
                 Number("--max-rule ID", "ID of the last rule to test."),

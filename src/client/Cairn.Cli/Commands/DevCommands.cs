@@ -8,7 +8,7 @@ namespace Cairn.Cli.Commands;
 internal static class DevCommands
 {
     private static Parameter<string> Directory =>
-        Text("--dir -d DIR", "Dev cluster directory. Default: the directory of the dev cluster running on this host.");
+        LocalPath("--dir -d DIR", "Dev cluster directory. Default: the directory of the dev cluster running on this host.");
 
     /// <summary>The cluster specified by --dir, --conf or $CAIRN_CONF, or else the default cluster.</summary>
     private static Parameter<DevClusterAdmin> Cluster

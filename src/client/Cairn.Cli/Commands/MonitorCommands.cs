@@ -32,7 +32,8 @@ internal static class MonitorCommands
             (cli, names) => OsdCommands.ShowCheckAsync(cli, "stop", cli.Admin.Monitors.CheckOkToStopAsync(names, cli.Token))),
         Define(
             "backup", "Back up the monitor state to a file. Use 'cairn-mon restore' to restore a monitor from it.",
-            Text("file", "Destination file, or - for standard output. An existing file is replaced only after the new backup is complete."),
+            LocalPath(
+                "file", "Destination file, or - for standard output. An existing file is replaced only after the new backup is complete."),
             async (cli, file) =>
             {
                 await using Stream? output = StandardOutput.IsStandardOutputPath(file) ? new StandardOutput() : null;

@@ -1,6 +1,7 @@
 using Cairn.Admin;
 using Cairn.Admin.Files;
 using Cairn.Cli.Shell;
+using Cairn.Linux;
 using Cairn.Common;
 
 namespace Cairn.Cli.Commands;
@@ -10,7 +11,7 @@ internal static class ObjectCommands
 {
     public static Command Put => Define(
         "put", "Upload a file, standard input or a directory tree.",
-        Text("file", "File to upload, or - for standard input. With -r, the source directory."),
+        LocalPath("file", "File to upload, or - for standard input. With -r, the source directory."),
         Text("name", "Object name. Default: the file name.").Optional(),
         Flag("--recursive -r", "Upload a directory tree. Each file becomes an object named after its relative path."),
         Flag("--striped", "Store files larger than 4 MiB as striped objects. Files larger than 90 MiB are always striped."),
@@ -36,15 +37,16 @@ internal static class ObjectCommands
     public static Command Get => Define(
         "get", "Download an object to a file or standard output, or multiple objects to a directory.",
         Text("name", "Object name. With -r, the destination directory."),
-        Text("file", "Destination file, or - for standard output. Default: the last component of the object name.").Optional(),
+        LocalPath("file", "Destination file, or - for standard output. Default: the last component of the object name.").Optional(),
         Flag("--recursive -r", "Download all objects, or those whose names start with --prefix, into a directory tree."),
         Pool(Prefix, InFlight),
         async (cli, name, path, recursive, open) =>
         {
             FileTransfer files = recursive && path is not null ? throw Usage("-r takes exactly one argument: the destination directory")
                 : await open();
+            string directory = recursive ? KernelPath.ResolveParents(name) : "";
             path ??= Path.GetFileName(files.Prefix + name);
-            await (recursive ? TransferAsync(cli, "downloaded", name, count => files.DownloadTreeAsync(name, count, cli.Token))
+            await (recursive ? TransferAsync(cli, "downloaded", name, count => files.DownloadTreeAsync(directory, count, cli.Token))
                 : StandardOutput.IsStandardOutputPath(path) ? files.DownloadAsync(name, new StandardOutput(), cli.Token)
                 : TransferAsync(cli, "downloaded", name, count => files.DownloadFileAsync(name, path, count, cli.Token)));
         });

@@ -114,7 +114,7 @@ internal static class StatusCommands
 
     public static Command SupportBundle => Define(
         "support-bundle", "Collect the cluster's state and this host's logs into one archive. Keys and user data are not included.",
-        Text("file", "Output file. Default: cairn-support-TIME.tar.gz.").Optional(),
+        LocalPath("file", "Output file. Default: cairn-support-TIME.tar.gz.").Optional(),
         (cli, file) => cli.ShowAsync(
             cli.Admin.WriteSupportBundleAsync(
                 file ?? $"cairn-support-{cli.Time.GetUtcNow():yyyyMMdd-HHmmss}.tar.gz",

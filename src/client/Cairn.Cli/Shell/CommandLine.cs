@@ -1,4 +1,5 @@
 using System.CommandLine.Invocation;
+using System.CommandLine.Parsing;
 using Cairn.Cli.Commands;
 using Cairn.Cli.Volumes;
 
@@ -30,9 +31,10 @@ internal static class CommandLine
             return ExitCode.Usage;
         }
 
-        if (parsed.Action is ParseErrorAction)
+        string[] errors = parsed.Action is ParseErrorAction ? [.. parsed.Errors.Select(e => e.Message)] : FindUnknownOptions(parsed);
+        if (errors.Length > 0)
         {
-            foreach (string parseError in parsed.Errors.Select(e => e.Message).Distinct())
+            foreach (string parseError in errors.Distinct())
             {
                 ErrorPrinter.Write(ErrorCode.Usage, parseError, error, isJson);
             }
@@ -77,11 +79,20 @@ internal static class CommandLine
         return root;
     }
 
+    /// <summary>The parser takes an option that it does not know for the next argument, such as the name of a file to replace.</summary>
+    private static string[] FindUnknownOptions(ParseResult parsed) =>
+    [
+        .. from token in parsed.Tokens.TakeWhile(static t => t.Type != TokenType.DoubleDash)
+           where token.Value is ['-', _, ..] && char.IsAsciiLetter(token.Value.TrimStart('-').FirstOrDefault())
+               && parsed.CommandResult.Children.OfType<ArgumentResult>().Any(argument => argument.Tokens.Contains(token))
+           select $"unknown option '{token.Value}'; if it is an argument, put -- in front of it",
+    ];
+
     private static string GetCommandPath(ParseResult parsed)
     {
         List<string> names = [];
-        for (System.CommandLine.Parsing.SymbolResult? at = parsed.CommandResult;
-            at is System.CommandLine.Parsing.CommandResult command;
+        for (SymbolResult? at = parsed.CommandResult;
+            at is CommandResult command;
             at = at.Parent)
         {
             names.Insert(0, command.Command is RootCommand ? "cairn" : command.Command.Name);

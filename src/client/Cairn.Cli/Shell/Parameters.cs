@@ -1,6 +1,7 @@
 using System.Globalization;
 using Cairn.Admin;
 using Cairn.Admin.Osds;
+using Cairn.Linux;
 
 namespace Cairn.Cli.Shell;
 
@@ -18,6 +19,9 @@ internal static class Parameters
         Texts("osd", "OSDs (3 or osd.3), or CRUSH buckets such as hosts. Specifying a bucket selects all OSDs in that bucket.");
 
     public static Parameter<string> Text(string usage, string description) => Create<string>(usage, description, null);
+
+    /// <summary>Creates a parameter that names a local file or directory.</summary>
+    public static Parameter<string> LocalPath(string usage, string description) => Value(usage, description, KernelPath.ResolveParents);
 
     /// <summary>Creates an argument that takes one or more values, or an option that can be repeated.</summary>
     public static Parameter<string[]> Texts(string usage, string description) => Values(usage, description, static texts => texts);
@@ -96,7 +100,7 @@ internal static class Parameters
             {
                 return parse([.. result.Tokens.Select(static t => t.Value)]);
             }
-            catch (AdminException e)
+            catch (Exception e) when (e is AdminException or IOException)
             {
                 result.AddError(e.Message);
                 return default!;

@@ -2,6 +2,7 @@ using Cairn.Admin.Files;
 using Cairn.Admin.Volumes;
 using Cairn.Cli.Shell;
 using Cairn.Common;
+using Cairn.Linux;
 using Cairn.Volumes;
 using static Cairn.Cli.Volumes.VolumeCommands;
 
@@ -60,13 +61,13 @@ internal static class VolumeTransferCommands
     private static Parameter<VolumePath> Source =>
         PathOf("volume", "Volume or snapshot, as POOL/NAME or POOL/NAME@SNAPSHOT.", hasSnapshot: null);
 
-    private static Parameter<string> Destination =>
-        Text("file", "Destination file or block device, or - for standard output. A file is replaced only when the export is complete.");
+    private static Parameter<string> Destination => LocalPath(
+        "file", "Destination file or block device, or - for standard output. A file is replaced only when the export is complete.");
 
     private static Parameter<string> Since => Text("--from SNAPSHOT", "Export only the changes made since this snapshot, in diff format.");
 
     private static Parameter<string> Input(string description) =>
-        Value("file", description, static path => path != "-" && Directory.Exists(path)
+        Value("file", description, static text => KernelPath.ResolveParents(text) is var path && path != "-" && Directory.Exists(path)
         ? throw Usage($"{path} is a directory, not an image file; to upload its files as objects, use 'cairn put -r'")
         : path);
 

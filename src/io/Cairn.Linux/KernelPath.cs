@@ -1,0 +1,49 @@
+using System.Runtime.InteropServices;
+
+namespace Cairn.Linux;
+
+/// <summary>
+/// Resolves paths as the kernel, and therefore the shell, does. .NET removes "NAME/.." from the text before it opens a path, and so reaches
+/// a different file if NAME is a symbolic link.
+/// </summary>
+public static class KernelPath
+{
+    private const int MaxLinks = 40;
+
+    /// <summary>Returns a path that means the same to .NET as <paramref name="path"/> does to the kernel.</summary>
+    /// <exception cref="IOException">A directory in front of a ".." cannot be resolved.</exception>
+    public static string ResolveParents(string path)
+    {
+        string[] names = path.Split('/');
+        int count = Array.LastIndexOf(names, "..") + 1;
+        return count == 0 ? path : Path.Join(GetRealPath(string.Join('/', names[..count])), string.Join('/', names[count..]));
+    }
+
+    /// <summary>Follows symbolic links to a file, which need not exist.</summary>
+    /// <returns>The absolute path, or null if a link stands for an open file descriptor, as /dev/fd/3 does.</returns>
+    /// <exception cref="IOException">A directory cannot be resolved, or the links form a loop.</exception>
+    public static string? FollowLinks(string path)
+    {
+        for (int links = 0; links <= MaxLinks; links++)
+        {
+            string directory = GetRealPath(Path.GetDirectoryName(path) is { Length: > 0 } parent ? parent : ".");
+            path = Path.Join(directory, Path.GetFileName(path));
+            if (new FileInfo(path).LinkTarget is not { } target)
+            {
+                return path;
+            }
+
+            if (directory.StartsWith("/proc/", StringComparison.Ordinal))
+            {
+                return null;
+            }
+
+            path = Path.Combine(directory, target);
+        }
+
+        throw new IOException($"{path}: too many levels of symbolic links");
+    }
+
+    private static string GetRealPath(string directory) => Libc.realpath(directory, buffer: 0)
+        ?? throw new DirectoryNotFoundException($"cannot open the directory {directory}: {Marshal.GetLastPInvokeErrorMessage()}");
+}
