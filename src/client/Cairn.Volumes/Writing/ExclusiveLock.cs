@@ -236,6 +236,13 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     /// <summary>Makes this process a writer. Afterward, no write from a previous owner can be applied, wherever it may be queued.</summary>
     private async Task TakeOverAsync(long first, Func<NamespaceLock, string?>? getRefusalReason)
     {
+        // This process may have just fenced its own earlier handle, which notices that asynchronously.
+        if (catalog.LockOwners.GetValueOrDefault(Key) is ExclusiveLock { _wasOwner: true, _closing.IsCancellationRequested: false } earlier
+            && FindOwnEntry()?.Epoch != earlier.AcquiredEpoch)
+        {
+            earlier.MarkLost();
+        }
+
         if (!ReferenceEquals(catalog.LockOwners.GetOrAdd(Key, this), this))
         {
             WasRefused = true;
