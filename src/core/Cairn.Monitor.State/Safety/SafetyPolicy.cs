@@ -32,7 +32,7 @@ public static class SafetyPolicy
         Action.OperationCancel => true,
         Action.MonRemove => false,
         Action.PoolRemove => c.PoolRemove.Confirm || c.PoolRemove.Force,
-        Action.PoolSet when c.PoolSet.Variable is "min_size" or "crush_rule" => c.PoolSet.Force,
+        Action.PoolSet when c.PoolSet.Variable is "size" or "min_size" or "crush_rule" => c.PoolSet.Force,
         Action.CrushAdd => c.CrushAdd.Force,
         Action.CrushCreateOrMove => c.CrushCreateOrMove.Force,
         Action.CrushMove => c.CrushMove.Force,
@@ -75,6 +75,9 @@ public static class SafetyPolicy
             _ => TryApply(state, command) is { } draft ? CheckEffect(state, draft, seen) : null,
         };
     }
+
+    /// <summary>Whether a command was not applied because its stamp was outdated.</summary>
+    public static bool MustCheckAgain(ChangeResult result) => result is { Retry: true, Code: ErrorCode.ConcurrentChange };
 
     /// <summary>Checks whether OSDs and monitors can stop, in addition to those that may already stop at any moment.</summary>
     public static SafetyVerdict CheckOkToStop(
@@ -124,15 +127,19 @@ public static class SafetyPolicy
         HashSet<OsdId> stopping = [.. inMaintenance, .. leaving];
         (Func<PgId, OsdId[]> placedBefore, Func<PgId, OsdId[]> placedAfter) = (GetEventualPlacement(before), GetEventualPlacement(after));
 
-        // A PG that is not active reports no complete replicas, so it is assumed to need all that it has.
-        int CountServing(OsdMap map, PgView view) =>
-            (view.CompleteReplicas.Any() ? view.CompleteReplicas : view.Mapping.Acting).Count(o => map.IsUp(o) && !stopping.Contains(o));
+        // A PG that is short of complete replicas may depend on any OSD, including one that it is no longer mapped to.
+        bool stopsOsd = Enumerable.Range(0, before.Osds.Length).Select(static id => new OsdId(id))
+            .Any(o => before.IsUp(o) && !after.IsUp(o) && !stopping.Contains(o));
         foreach (PgView view in seen.Pgs)
         {
+            // While a PG is peering, its acting set may include empty OSDs. One that has never been reported is taken to be new.
+            int serving =
+                (view.Stat is null ? view.Mapping.Acting : view.CompleteReplicas).Count(o => after.IsUp(o) && !stopping.Contains(o));
             (int minBefore, int min) = (before.Pools[view.Pg.Pool].MinSize, after.Pools[view.Pg.Pool].MinSize);
-            (int serving, int placed) = (CountServing(after, view), placedAfter(view.Pg).Length);
-            (ErrorCode code, string? problem) = serving < min && serving - min < CountServing(before, view) - minBefore
-                ? (ErrorCode.UnsafeToStop, $"would have {serving} complete replica(s) left{FormatStopping(before, inMaintenance, leaving)}")
+            int placed = placedAfter(view.Pg).Length;
+            (ErrorCode code, string? problem) = serving < min && (stopsOsd || min > minBefore)
+                ? (ErrorCode.UnsafeToStop, $"({view.State}) would have {serving} replica(s) left that are known to be complete"
+                    + FormatStopping(before, inMaintenance, leaving))
                 : placed < min && placed - min < placedBefore(view.Pg).Length - minBefore
                 ? (ErrorCode.PlacementImpossible, $"would be mapped to only {placed} OSD(s)")
                 : (default, null);

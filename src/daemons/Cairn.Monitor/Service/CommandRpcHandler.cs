@@ -12,6 +12,7 @@ using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Wire;
 using Cairn.Monitor.Volumes;
 using Cairn.Security;
@@ -79,7 +80,7 @@ internal sealed class CommandRpcHandler(
         {
             result = await safety.CheckAsync(change, cancellationToken) ?? await proposer.ProposeAsync(change, cancellationToken);
         }
-        while (result is { Retry: true, Code: ErrorCode.ConcurrentChange });
+        while (SafetyPolicy.MustCheckAgain(result));
         if (result.Status == CommandStatus.Ok && !isRetry)
         {
             MonitorLog.CommandCompleted(logger, caller, command.ActionCase, result.Message);
