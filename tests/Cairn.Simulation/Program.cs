@@ -63,7 +63,7 @@ void Work()
             seed = next++;
         }
 
-        SimulationResult result = Simulation.Run(seed, Scenario.FromSeed(seed, arguments.Limits));
+        SimulationResult result = Simulation.Run(seed, arguments.Limits);
         lock (gate)
         {
             histories++;

@@ -16,6 +16,9 @@ public sealed record ScenarioOverrides
     /// <summary>Whether all scenarios are about volumes or none is.</summary>
     public bool? Volumes { get; init; }
 
+    /// <summary>Whether to run pairs of destructive commands instead of scenarios. The other overrides do not apply to them.</summary>
+    public bool Pairs { get; init; }
+
     /// <summary>The simulated duration of the fault phase, in seconds.</summary>
     public int? Seconds { get; init; }
 
@@ -25,5 +28,6 @@ public sealed record ScenarioOverrides
         Faults.Count > 0 ? $" --faults {string.Join(',', Faults)}" : "",
         Disaster is { } disaster ? $" --disasters {(disaster ? "all" : "none")}" : "",
         Volumes is { } volumes ? $" --volumes {(volumes ? "all" : "none")}" : "",
+        Pairs ? " --pairs all" : "",
         Seconds is { } seconds ? FormattableString.Invariant($" --seconds {seconds}") : "");
 }

@@ -11,7 +11,7 @@ public static class SeedReport
     {
         Directory.CreateDirectory(directory);
         string path = Path.Combine(directory, string.Create(CultureInfo.InvariantCulture, $"seed-{result.Seed}.txt"));
-        SimulationResult replay = Simulation.Run(result.Seed, Scenario.FromSeed(result.Seed, limits), LinesMax);
+        SimulationResult replay = Simulation.Run(result.Seed, limits, LinesMax);
         File.WriteAllLines(path, replay.Trace.Lines.Concat(replay.Violations.Select(static v => $"VIOLATED {v}")));
         Console.WriteLine($"seed {result.Seed} FAILED; replay: scripts/soak sim --seed {result.Seed}{limits}; trace: {path}");
         if (replay.Violations.Count != result.Violations.Count)

@@ -3,6 +3,7 @@ using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Pg;
 using Cairn.Pg.Info;
+using Cairn.Simulation.Administration;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
@@ -36,6 +37,10 @@ public sealed class Simulation
         _random = new SeededRandom(seed);
         _simCluster = new SimCluster(_random.NextULong(), scenario.Cluster, trace);
     }
+
+    public static SimulationResult Run(ulong seed, ScenarioOverrides limits, int traceLines = 0) => limits.Pairs
+        ? PairSimulation.Run(seed, CommandPair.FromSeed(seed), traceLines)
+        : Run(seed, Scenario.FromSeed(seed, limits), traceLines);
 
     /// <param name="traceLines">The number of trace lines to retain. Tracing slows down the run.</param>
     public static SimulationResult Run(ulong seed, Scenario scenario, int traceLines = 0)

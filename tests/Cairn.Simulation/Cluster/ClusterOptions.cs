@@ -12,6 +12,8 @@ public sealed record ClusterOptions
 {
     public int OsdCount { get; init; } = 5;
 
+    public int OsdsPerHost { get; init; } = 1;
+
     public int PoolSize { get; init; } = 3;
 
     public int PoolMinSize { get; init; } = 2;
@@ -46,6 +48,9 @@ public sealed record ClusterOptions
     /// <summary>The fraction of processes that run an older release, as during an upgrade.</summary>
     public double OlderReleaseShare { get; init; }
 
+    /// <summary>Whether OSDs send PG statistics to the monitor over the network. Only its safety checks need them.</summary>
+    public bool ReportsPgStats { get; init; }
+
     public NetworkOptions Network { get; init; } = new();
 
     public DiskOptions Disk { get; init; } = new();
@@ -63,4 +68,6 @@ public sealed record ClusterOptions
 
     /// <summary>The maximum number of maps that the monitors retain.</summary>
     public uint MonitorMapsMax { get; init; } = 20_000;
+
+    public string GetHost(int osd) => FormattableString.Invariant($"host-{osd / OsdsPerHost}");
 }

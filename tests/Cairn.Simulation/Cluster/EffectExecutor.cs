@@ -88,16 +88,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
                 SendTo(s.To, s.Message);
                 break;
             case ReplyToClient s:
-                if (s.Reply.Status == OpStatus.Blocklisted)
-                {
-                    simCluster.Coverage.Count("path", "rejected because its client was blocklisted while it was queued");
-                }
-
-                if (s.Reply.Status == OpStatus.PermissionDenied)
-                {
-                    simCluster.Coverage.Count("path", "rejected because its client lost access while it was queued");
-                }
-
+                CountRejection(s.Reply);
                 SendReply(simCluster.Requests[(int)s.ConnectionToken], s.Reply);
                 break;
             case DropClientOp s:
@@ -131,6 +122,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
                 break;
             case PublishStats s:
                 simCluster.Report(s.Stats);
+                process.StatsReporter?.Publish(s.Stats);
                 break;
             case PgsSplit s:
                 simCluster.Coverage.Count("path", "split");
@@ -145,6 +137,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
                 break;
             case PgRemoved:
                 shard.CertificateValidator.OnRemoved(host);
+                process.StatsReporter?.Remove(pg);
                 break;
             case PgEvent s:
                 simCluster.Coverage.Count("event", CoverageCounts.MaskNumbers(s.Text));
@@ -152,6 +145,19 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
                 break;
             default:
                 throw new InvariantException($"the simulator does not support the effect {effect.GetType().Name}");
+        }
+    }
+
+    private void CountRejection(OsdOpReply reply)
+    {
+        if (reply.Status == OpStatus.Blocklisted)
+        {
+            simCluster.Coverage.Count("path", "rejected because its client was blocklisted while it was queued");
+        }
+
+        if (reply.Status == OpStatus.PermissionDenied)
+        {
+            simCluster.Coverage.Count("path", "rejected because its client lost access while it was queued");
         }
     }
 }

@@ -11,14 +11,16 @@ public sealed class SimHeartbeats(SimCluster simCluster, SimOsd simOsd, SimOsdPr
     private readonly Dictionary<OsdId, (string Address, long SinceUs)> _lastReply = [];
     private readonly HashSet<OsdId> _reported = [];
 
+    public OsdStat Describe() => new()
+    {
+        Osd = simOsd.Id.Value, UpFrom = process.UpFrom.Value, HeartbeatPeers = { _lastReply.Keys.Select(static o => o.Value).Order() },
+    };
+
     public void SendHeartbeats()
     {
         long now = simCluster.Events.NowUs;
-        var stat = new OsdStat
-        {
-            Osd = simOsd.Id.Value, UpFrom = process.UpFrom.Value, HeartbeatPeers = { _lastReply.Keys.Select(static o => o.Value).Order() },
-        };
-        simCluster.Network.Send(simOsd.Address, Address.Monitor, () => simCluster.Monitor.OnStatsReport(stat));
+        OsdStat stat = Describe();
+        simCluster.Network.Send(simOsd.Address, Address.Monitor, () => simCluster.Monitor.OnStatsReport(stat, []));
         for (int i = 0; i < process.Map.Osds.Length; i++)
         {
             var peer = new OsdId(i);

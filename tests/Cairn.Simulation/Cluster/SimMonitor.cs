@@ -180,7 +180,7 @@ public sealed partial class SimMonitor : INetworkNode
             Location =
             {
                 new CrushLocation { Type = "root", Name = "default" },
-                new CrushLocation { Type = "host", Name = FormattableString.Invariant($"host-{osd.Value}") },
+                new CrushLocation { Type = "host", Name = _simCluster.Options.GetHost(osd.Value) },
             },
             CrushWeight = 1,
             Incarnation = incarnation,
@@ -195,7 +195,7 @@ public sealed partial class SimMonitor : INetworkNode
         EvaluateFailures();
     }
 
-    public void OnStatsReport(OsdStat stat) => _stats.Record(Map, stat, [], _simCluster.Events.NowMs);
+    public void OnStatsReport(OsdStat stat, IReadOnlyList<PgStat> pgs) => _stats.Record(Map, stat, pgs, _simCluster.Events.NowMs);
 
     /// <summary>Marks an OSD down at its own request before it stops, or at the request of its host after it has died.</summary>
     public void MarkDown(OsdId osd, string address, DownCause cause)
@@ -249,7 +249,7 @@ public sealed partial class SimMonitor : INetworkNode
         IReadOnlyList<ChangeResult> results = ApplyAndReport(changes);
         for (int i = 0; i < changes.Length; i++)
         {
-            if (results[i].Retry)
+            if (results[i].Retry && !changes[i].HasCheckedRevision)
             {
                 Change again = changes[i];
                 _simCluster.Events.Schedule(results[i].RetryAfterMs * 1000, () => Propose(again));

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.History;
+using Cairn.Monitor.State.Wire;
 using Cairn.Pg.Inputs;
 using Cairn.Simulation.Network;
 using Cairn.Simulation.Randomness;
@@ -84,6 +85,16 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
         _deferred.Clear();
         Disk.Crash();
         _simCluster.Network.BreakAll(Address);
+    }
+
+    /// <summary>Stops the process at once and notifies the monitor, as a clean shutdown does.</summary>
+    public void Stop()
+    {
+        if (Process?.NetworkAddress is { } address)
+        {
+            Kill();
+            _simCluster.Monitor.MarkDown(Id, address, DownCause.Stopped);
+        }
     }
 
     /// <summary>Stops the process and starts another one from the data on the disk.</summary>

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.History;
+using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Wire;
 using Cairn.Objects.Operations;
 using Cairn.Pg;
@@ -41,6 +42,7 @@ public sealed class SimOsdProcess
         _simCluster = simCluster;
         _simOsd = simOsd;
         _simHeartbeats = new SimHeartbeats(simCluster, simOsd, this);
+        StatsReporter = simCluster.Options.ReportsPgStats ? new SimStatsReporter(simCluster, simOsd, this) : null;
         Maps = new OsdMapWindow(simCluster.Options.OsdMapsMax);
         Reservations = new SimReservations(simCluster, this);
         // The monotonic clocks of different processes are unrelated, and each runs slightly fast or slow.
@@ -63,6 +65,8 @@ public sealed class SimOsdProcess
     public OsdMapWindow Maps { get; }
 
     public SimReservations Reservations { get; }
+
+    public SimStatsReporter? StatsReporter { get; }
 
     public OsdMap Map => Maps.Newest!;
 
@@ -190,6 +194,8 @@ public sealed class SimOsdProcess
             shard.Post(() => shard.CertificateValidator.SetFullness(_simOsd.Fullness));
         }
     }
+
+    public OsdStat Describe() => _simHeartbeats.Describe();
 
     public void OnHeartbeatReply(OsdId peer) => _simHeartbeats.OnReply(peer);
 
