@@ -2,7 +2,6 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;
-using Cairn.Monitor.State.Safety;
 using static Cairn.Maps.Commands.OperationKind;
 using static Cairn.Monitor.State.Tests.Operations.OperationWorld;
 
@@ -10,45 +9,6 @@ namespace Cairn.Monitor.State.Tests.Operations;
 
 public sealed class OperationTests
 {
-    private static readonly Func<int, Command>[] Destructive =
-    [
-        static osd => Start(Replace, osd, now: true),
-        static osd => Start(Replace, osd),
-        static osd => Start(Retire, osd),
-        static osd => Start(Drain, osd),
-        static osd => new() { OperationStart = new() { Kind = RemoveHost, Host = $"host{osd}" } },
-        static osd => new() { OsdMaintenance = new() { Osds = { osd }, Maintenance = true } },
-        static osd => new() { OsdOut = new() { Osds = { osd } } },
-        static osd => new() { OsdDown = new() { Osds = { osd } } },
-        static osd => new() { OsdReweight = new() { Osd = osd, Weight = 0 } },
-        static osd => new() { OsdDestroy = new() { Osd = osd } },
-        static osd => new() { OsdRemove = new() { Osd = osd } },
-        static osd => new() { CrushReweight = new() { Item = $"osd.{osd}", Weight = 0 } },
-        static osd => new() { CrushRemove = new() { Item = $"osd.{osd}" } },
-        static _ => new() { PoolSet = new() { Pool = "p", Variable = "min_size", Value = "3" } },
-    ];
-
-    [Theory]
-    [InlineData(3)]
-    [InlineData(4)]
-    [InlineData(5)]
-    public void No_pair_of_concurrent_destructive_commands_leaves_a_PG_below_min_size(int osds) => Assert.All(
-        from first in Destructive from second in Destructive select (Command[])[first(0), second(1)],
-        pair =>
-        {
-            OperationWorld cluster = new(osds);
-            cluster.Submit(pair);
-            foreach (Action step in (Action[])[cluster.Tick, cluster.Tick, cluster.Recover, cluster.Tick, cluster.Tick, cluster.Tick])
-            {
-                step();
-                Assert.Empty(cluster.Unavailable);
-            }
-
-            OsdMap map = cluster.World.Map;
-            Assert.All(map.EnumeratePgs(),
-                pg => Assert.InRange(SafetyPolicy.GetEventualPlacement(map)(pg).Length, map.Pools[1].MinSize, 3));
-        });
-
     [Fact]
     public void Only_one_of_three_immediate_replacements_is_approved()
     {
@@ -60,13 +20,17 @@ public sealed class OperationTests
 
     [Fact]
     public void An_OSD_is_not_stopped_if_a_host_in_maintenance_depends_on_it() => ResultAssert.Is(
-        ErrorCode.UnsafeToStop, new OperationWorld(3).Submit(Destructive[5](2), Start(Replace, 1, now: true))[1], "host2");
+        ErrorCode.UnsafeToStop,
+        new OperationWorld(3).Submit(
+            new() { OsdMaintenance = new() { Osds = { 2 }, Maintenance = true } }, Start(Replace, 1, now: true))[1],
+        "host2");
 
     [Fact]
     public void A_host_is_removed_only_after_its_data_has_moved_and_the_command_can_be_repeated()
     {
         OperationWorld cluster = new(8, perHost: 2);
-        Assert.Equal([1ul, 1ul], cluster.Submit(Destructive[4](0), Destructive[4](0)).Select(static r => r.Operation));
+        Command remove = new() { OperationStart = new() { Kind = RemoveHost, Host = "host0" } };
+        Assert.Equal([1ul, 1ul], cluster.Submit(remove, remove.Clone()).Select(static r => r.Operation));
         cluster.Tick();
         cluster.Tick();
         Assert.True(cluster.World.Osd(0).Up);

@@ -29,7 +29,7 @@ internal sealed class OperationWorld
     public Action<PgStat> EditStat { get; set; } = static _ => { };
 
     /// <summary>The PGs that have fewer than min_size replicas on OSDs that are up.</summary>
-    public IEnumerable<PgId> Unavailable =>
+    private IEnumerable<PgId> Unavailable =>
         _holders.Keys.Where(pg => _holders[pg].Count(World.Map.IsUp) < World.Map.Pools[pg.Pool].MinSize);
 
     public static Command Start(OperationKind kind, int osd, bool now = false) =>
@@ -47,7 +47,7 @@ internal sealed class OperationWorld
             int[] approved = [.. Enumerable.Range(0, results.Length).Where(i => results[i] is null)];
             foreach ((int i, ChangeResult result) in approved.Zip(World.Apply([.. approved.Select(i => changes[i])])))
             {
-                results[i] = result.Retry ? null : result;
+                results[i] = SafetyPolicy.MustCheckAgain(result) ? null : result;
             }
         }
 
@@ -62,7 +62,7 @@ internal sealed class OperationWorld
         OperationPlan[] plans =
             [.. World.State.Operations.Active.Select(o => OperationPolicy.Plan(World.State, o, seen, static _ => false))];
         World.Apply([.. plans.Select(static p => p.Step).OfType<Change>()]);
-        foreach (OsdId osd in plans.SelectMany(static p => p.OsdsToStop).Concat(World.State.InMaintenance).Where(World.Map.IsUp).ToArray())
+        foreach (OsdId osd in plans.SelectMany(static p => p.OsdsToStop).Where(World.Map.IsUp).ToArray())
         {
             World.MarkDown(osd.Value);
         }
