@@ -1,7 +1,13 @@
-# Functions shared by cairn-bootstrap-mon, cairn-bootstrap-osd and cairn-zap-disk. Source this file.
+# Functions shared by the scripts that set up and maintain a host. Source this file.
 
 CONF=/etc/cairn/cairn.conf
 TLS=/etc/cairn/tls
+
+# A host that has joined with a token has only its own key.
+if [ -z "${CAIRN_ID:-}" ] && [ ! -e "$TLS/client.admin.key" ] && [ -e "$TLS/client.$(hostname -s).key" ]; then
+    CAIRN_ID=$(hostname -s)
+    export CAIRN_ID
+fi
 
 fail() {
     echo "$(basename "$0"): $*" >&2
@@ -77,6 +83,18 @@ as_monitor() { runuser -u cairn-mon -- "$@"; }
 # get_option NAME OPTION: prints an option from the daemon's section of the configuration file.
 get_option() {
     awk -v section="[$1]" -v option="$2" '/^\[/ { mine = $0 == section } mine && $1 == option { sub(/^[^=]*= */, ""); print }' "$CONF"
+}
+
+# list_addresses [-4|-6]: prints this host's IP addresses, except for loopback and link-local ones.
+list_addresses() { ip -o "$@" address show scope global | awk '{ sub("/.*", "", $4); print $4 }'; }
+
+# Prints the address from which this host reaches the monitors.
+find_address() {
+    local monitor
+    monitor=$(sed -nE 's/^ *mon_host *= *([^,]+).*/\1/p' "$CONF" | head -1)
+    monitor=${monitor%:*}
+    ip -o route get "${monitor//[\[\]]/}" 2>/dev/null | sed -nE 's/.* src ([^ ]+).*/\1/p' | grep . ||
+        fail "cannot determine this host's address on the monitors' network; specify --address"
 }
 
 # remove_osd_config ID: disables the OSD and removes it from this host's configuration. Its disk is not modified.

@@ -206,9 +206,9 @@ public sealed class HealthTests
     }
 
     [Theory]
-    [InlineData("c", false)]
-    [InlineData("bc", true)]
-    public void It_is_reported_if_certificates_cannot_be_issued_with_one_monitor_down(string lacking, bool isReported)
+    [InlineData("bc", false)]
+    [InlineData("abc", true)]
+    public void It_is_reported_if_no_monitor_can_issue_certificates(string lacking, bool isReported)
     {
         HealthReport report = HealthEvaluator.Evaluate(Input(CreateHealthyCluster()) with
         {

@@ -20,6 +20,14 @@ public static class ClusterDiscovery
             $"no cluster configuration found: {SystemConfigFile} does not exist; "
             + "specify a file with --conf or $CAIRN_CONF, or start a dev cluster with 'cairn dev up'"));
 
+    /// <summary>Returns the ID of the default client: "admin", or the short host name if this host has only its own key.</summary>
+    /// <param name="configFile">The configuration file. The keys are looked for in the directory "tls" next to it.</param>
+    public static string FindClientId(string configFile)
+    {
+        bool HasKey(string id) => File.Exists(Path.Combine(Path.GetDirectoryName(configFile) ?? "", "tls", $"client.{id}.key"));
+        return !HasKey("admin") && HasKey(Environment.MachineName) ? Environment.MachineName : "admin";
+    }
+
     /// <summary>Finds a Cairn executable, such as cairn-nbd, next to this one or in the PATH.</summary>
     /// <exception cref="AdminException">It is not installed.</exception>
     public static string FindExecutable(string name) =>

@@ -8,6 +8,7 @@ public sealed class MarkdownPageTests
     // Shell commands that run after the last page, and check what its commands have left behind.
     private const string ReadmeResults = """
         [[ $(cairn mon stat) == "3 daemons"* ]]
+        [[ $(cairn auth get client.host3) == *"profile volumes pool=disks"* ]]
         [[ $(findmnt -no FSTYPE /mnt) == ext4 ]]
         (( $(cairn volume info disks/db --format json | sed -nE 's/.*"written": *([0-9]+).*/\1/p') > 0 ))
         """;

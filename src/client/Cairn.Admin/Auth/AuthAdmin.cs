@@ -38,8 +38,10 @@ public sealed class AuthAdmin
     /// <summary>Generates a key on this host, and obtains its certificate with a join token.</summary>
     /// <param name="configFile">The configuration file, which is created if it does not exist.</param>
     /// <exception cref="AdminException">The token is invalid or used, or the file belongs to another cluster.</exception>
-    public static Task<CertificateFiles> JoinAsync(string token, string configFile, CancellationToken cancellationToken = default) =>
-        JoinTokens.JoinAsync(token, configFile, cancellationToken);
+    /// <param name="expected">If not null, a token for any other entity is refused and remains unused.</param>
+    public static Task<JoinResult> JoinAsync(
+        string token, string configFile, string? expected = null, CancellationToken cancellationToken = default) =>
+        JoinTokens.JoinAsync(token, configFile, expected, cancellationToken);
 
     /// <summary>Creates a single-use token that <see cref="JoinAsync"/> exchanges for a certificate on another host.</summary>
     public async Task<JoinToken> CreateTokenAsync(CertificateRequest request, TimeSpan lifetime, CancellationToken cancellationToken =

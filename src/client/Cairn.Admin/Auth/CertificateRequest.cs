@@ -25,6 +25,10 @@ public sealed record IssuedCertificate(string Entity, string TlsDirectory, bool 
 /// <summary>The location of a certificate and its key: ENTITY.crt and ENTITY.key in the directory.</summary>
 public sealed record CertificateFiles(string Entity, string TlsDirectory);
 
+/// <summary>The certificates that a join token has yielded. Each is in ENTITY.crt and ENTITY.key in the directory.</summary>
+/// <param name="Daemons">For the token of a host: its monitor and its existing OSDs, such as "mon.host2" and "osd.3".</param>
+public sealed record JoinResult(string Entity, string TlsDirectory, IReadOnlyList<string> Daemons);
+
 /// <summary>A join token. It is a secret until it has been redeemed.</summary>
 public sealed record JoinToken(string Entity, string Token);
 

@@ -61,9 +61,16 @@ internal static class JoinTokens
         };
     }
 
-    public static async Task<CertificateFiles> JoinAsync(string text, string configFile, CancellationToken cancellationToken)
+    public static async Task<JoinResult> JoinAsync(string text, string configFile, string? expected, CancellationToken cancellationToken)
     {
         Token token = ParseToken(text);
+        EntityName[] entities = [.. GetClaims(token).Select(GetEntity)];
+        if (expected is not null && expected != $"{entities[0]}")
+        {
+            throw new AdminException(
+                ErrorCode.TokenInvalid, $"this token is for {entities[0]}, not for {expected}; it has not been used, and is still valid");
+        }
+
         Guid fsid = new(token.Fsid.Span, bigEndian: true);
         string path = Path.GetFullPath(configFile);
         if (!File.Exists(path))
@@ -72,7 +79,7 @@ internal static class JoinTokens
             PemFile.Replace(path, FormatConfigFile(token, fsid), isSecret: false);
         }
 
-        CairnConfig config = KnownOptions.LoadConfig(path, GetEntity(token).ToString());
+        CairnConfig config = KnownOptions.LoadConfig(path, $"{entities[0]}");
         if (config.Fsid != fsid)
         {
             throw new AdminException(
@@ -81,32 +88,35 @@ internal static class JoinTokens
         }
 
         await RedeemAsync(token, config.TlsDirectory, TimeProvider.System, cancellationToken);
-        return new CertificateFiles($"{config.Entity}", config.TlsDirectory);
+        return new JoinResult($"{config.Entity}", config.TlsDirectory, [.. entities.Skip(1).Select(static e => $"{e}")]);
     }
 
-    /// <summary>Redeems a token, and writes the key, its certificate and ca.crt to the directory.</summary>
+    /// <summary>Redeems a token, and writes the keys, their certificates and ca.crt to the directory.</summary>
     public static async Task RedeemAsync(Token token, string directory, TimeProvider time, CancellationToken cancellationToken)
     {
-        EntityName entity = GetEntity(token);
+        string GetPendingPath(ByteString claim) => Path.Combine(directory, $"{GetEntity(claim)}.pending");
         Directory.CreateDirectory(directory);
-        // Write the key before redeeming the token. That way an unwritable directory does not use up the token, and the command can be
-        // repeated after a lost response: the monitors accept the same token again for the same key.
-        string pending = Path.Combine(directory, $"{entity}.pending");
-        using ECDsa key = ClusterCa.GenerateKey();
-        if (File.Exists(pending))
+        foreach (ByteString claim in GetClaims(token))
         {
-            key.ImportFromPem(await File.ReadAllTextAsync(pending, cancellationToken));
-        }
-        else
-        {
-            PemFile.Replace(pending, key.ExportPkcs8PrivateKeyPem(), isSecret: true);
+            // Write the key before redeeming the token. That way an unwritable directory does not use up the token, and the command can
+            // be repeated after an interruption: the monitors accept the same claim again for the same key.
+            using ECDsa key = ClusterCa.GenerateKey();
+            if (File.Exists(GetPendingPath(claim)))
+            {
+                key.ImportFromPem(await File.ReadAllTextAsync(GetPendingPath(claim), cancellationToken));
+            }
+            else
+            {
+                PemFile.Replace(GetPendingPath(claim), key.ExportPkcs8PrivateKeyPem(), isSecret: true);
+            }
+
+            (X509Certificate2 certificate, TrustedCas trustedCas) =
+                await CertificateClient.RedeemJoinTokenAsync(new Token(token) { Claim = claim }, key, time, cancellationToken);
+            PemFile.WriteTrustedCas(directory, trustedCas);
+            PemFile.WriteIdentity(directory, GetEntity(claim), key, certificate);
         }
 
-        (X509Certificate2 certificate, TrustedCas trustedCas) =
-            await CertificateClient.RedeemJoinTokenAsync(token, key, time, cancellationToken);
-        PemFile.WriteTrustedCas(directory, trustedCas);
-        PemFile.WriteIdentity(directory, entity, key, certificate);
-        File.Delete(pending);
+        Array.ForEach(GetClaims(token), claim => File.Delete(GetPendingPath(claim)));
     }
 
     private static Token ParseToken(string text)
@@ -118,7 +128,7 @@ internal static class JoinTokens
                 ? Messaging.Wire.Token.Parser.ParseFrom(Base64Url.DecodeFromChars(trimmed[Prefix.Length..]))
                 : new Token();
             _ = TrustedCas.From(0, token.TrustedCas);
-            _ = GetEntity(token);
+            Array.ForEach(GetClaims(token), static claim => GetEntity(claim));
             return token is { Fsid.Length: FsidBytes, Monitors.Count: > 0, MsMode: "crc" or "secure" }
                 && token.Monitors.All(static m => HostPort.TryParse(m, out _))
                 ? token
@@ -131,7 +141,9 @@ internal static class JoinTokens
         }
     }
 
-    private static EntityName GetEntity(Token token) => EntityName.Parse(Claim.Parser.ParseFrom(token.Claim).Entity);
+    private static ByteString[] GetClaims(Token token) => [token.Claim, .. token.DaemonClaims];
+
+    private static EntityName GetEntity(ByteString claim) => EntityName.Parse(Claim.Parser.ParseFrom(claim).Entity);
 
     private static string FormatConfigFile(Token token, Guid fsid) => $"""
         [global]

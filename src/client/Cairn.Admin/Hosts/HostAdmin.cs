@@ -11,9 +11,22 @@ public sealed class HostAdmin
 {
     private const int MaxConcurrentHosts = 32;
 
+    private static readonly TimeSpan PeeringTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
+
     private readonly MonitorConnection _monitors;
 
     internal HostAdmin(MonitorConnection monitors) => _monitors = monitors;
+
+    /// <summary>Prepares a new or reinstalled host, and returns the single-use token that `cairn-bootstrap --join` redeems on it.</summary>
+    /// <remarks>The host gets the client "client.HOST", which can create OSDs. It is therefore trusted with all data.</remarks>
+    /// <param name="host">The short host name.</param>
+    public Task<HostToken> AddAsync(string host, HostJoinOptions options, CancellationToken cancellationToken = default) =>
+        HostEnrollment.AddAsync(_monitors, host, options, cancellationToken);
+
+    /// <summary>Allows a host that has been added to attach and serve the volumes of a pool.</summary>
+    public Task<CommandOutcome> GrantPoolAsync(string host, string pool, CancellationToken cancellationToken = default) =>
+        HostEnrollment.GrantAsync(_monitors, host, [pool], [], cancellationToken);
 
     /// <summary>Lists the hosts by name.</summary>
     public async Task<IReadOnlyList<HostInfo>> ListAsync(CancellationToken cancellationToken = default)
@@ -68,7 +81,19 @@ public sealed class HostAdmin
     {
         int[] osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
         OsdMaintenance maintenance = new() { Osds = { osds }, Maintenance = true, Release = release, Force = force, DisplayName = host };
-        return await _monitors.ApplyAsync(new() { OsdMaintenance = maintenance }, cancellationToken);
+        long started = _monitors.Time.GetTimestamp();
+        while (true)
+        {
+            try
+            {
+                return await _monitors.ApplyAsync(new() { OsdMaintenance = maintenance }, cancellationToken);
+            }
+            catch (AdminException e) when (e.Reason == ErrorCode.PgUnavailable && _monitors.Time.GetElapsedTime(started) < PeeringTimeout)
+            {
+                // PGs are briefly inactive whenever they peer, for example because the balancer has moved them.
+                await Task.Delay(RetryDelay, _monitors.Time, cancellationToken);
+            }
+        }
     }
 
     private async Task<(DiskInfo[] Disks, string? Problem)> QueryHostAsync(
@@ -100,6 +125,26 @@ public sealed class HostAdmin
         return ([.. present, .. missing], problem);
     }
 }
+
+/// <summary>What a host runs and uses after it has joined.</summary>
+public sealed record HostJoinOptions
+{
+    /// <summary>Whether the host runs a monitor, which is named after it. A monitor's key grants full access to the cluster.</summary>
+    public bool Monitor { get; init; }
+
+    /// <summary>The pools whose volumes the host may attach and serve. They need not exist yet.</summary>
+    public IReadOnlyList<string> Pools { get; init; } = [];
+
+    /// <summary>OSDs whose disks have been moved to the host. The host's own OSDs that are down are always included.</summary>
+    public IReadOnlyList<int> MovedOsds { get; init; } = [];
+
+    /// <summary>The lifetime of the token, at most 30 days.</summary>
+    public TimeSpan Lifetime { get; init; } = TimeSpan.FromHours(1);
+}
+
+/// <summary>The join token of a host. It is a secret until it has been redeemed.</summary>
+/// <param name="Daemons">The monitor and the existing OSDs for which it also yields keys.</param>
+public sealed record HostToken(string Host, string Token, IReadOnlyList<string> Daemons);
 
 /// <summary>A host and the totals of its OSDs.</summary>
 /// <param name="NoOut">The host's OSDs that have the per-OSD noout flag.</param>

@@ -94,14 +94,15 @@ internal static class AuthCommands
             "join",
             "Generate a key on this host and obtain its certificate with a join token. Also writes a configuration file if none exists.",
             Text("token", "Token printed by 'cairn auth token', or - to read it from standard input."),
-            async (cli, token) =>
+            Text("--expect ENTITY", "Refuse a token that is for another entity, such as one that was meant for another host."),
+            async (cli, token, expected) =>
             {
                 string path =
                     Path.GetFullPath(cli.ConfOption ?? ClusterDiscovery.EnvironmentConfigFile ?? ClusterDiscovery.SystemConfigFile);
                 await cli.ShowAsync(
-                    AuthAdmin.JoinAsync(token == "-" ? await Console.In.ReadToEndAsync(cli.Token) : token, path, cli.Token),
-                    files => [$"joined the cluster as {files.Entity}; the configuration is in {path} and the certificate in "
-                    + $"{files.TlsDirectory}"]);
+                    AuthAdmin.JoinAsync(token == "-" ? await Console.In.ReadToEndAsync(cli.Token) : token, path, expected, cli.Token),
+                    files => [$"joined the cluster as {string.Join(", ", files.Daemons.Prepend(files.Entity))}; "
+                    + $"the configuration is in {path} and the certificate in {files.TlsDirectory}"]);
             }),
         Define(
             "renew", "Renew this client's certificate and update its trusted CAs. Running daemons and clients do this automatically.",

@@ -8,8 +8,38 @@ internal static class HostCommands
 {
     private static Parameter<string> Host => Text("host", "Host name, as shown by 'cairn host ls'.");
 
+    private static Command Add => Define(
+        "add", "Prepare new or reinstalled hosts, and print the command with which each of them joins the cluster.",
+        Texts("name", "Short host name, as printed by 'hostname -s' on that host."),
+        Flag("--monitor", "Run a monitor on each host. A cluster should have three or five."),
+        Texts("--pool NAME", "Allow the hosts to attach and serve the volumes of this pool. Can be repeated."),
+        Values(
+            "--osd ID", "An OSD whose disk has been moved to the host. Can be repeated.",
+            static ids => ids.Select(static id => int.TryParse(id, out int n) ? n : throw Invalid("OSD ID", id, "a number")).ToArray()),
+        Duration("--ttl", "Lifetime of the tokens. Default: 1h.", "1h"),
+        async (cli, hosts, monitor, pools, osds, ttl) =>
+        {
+            HostJoinOptions options = new() { Monitor = monitor, Pools = pools, MovedOsds = osds, Lifetime = ttl };
+            List<HostToken> tokens = [];
+            foreach (string host in osds is [_, ..] && hosts.Length > 1 ? throw Usage("--osd requires a single host") : hosts)
+            {
+                tokens.Add(await cli.Admin.Hosts.AddAsync(host, options, cli.Token));
+            }
+
+            await cli.Show<IReadOnlyList<HostToken>>(tokens, all => all.SelectMany(t => new[]
+            {
+                $"On {t.Host}, run this as root within {FormatDuration(ttl)}"
+                    + (t.Daemons.Count > 0 ? $" (it also starts {string.Join(", ", t.Daemons)}):" : ":"),
+                $"  cairn-bootstrap --join <<<{t.Token}",
+            }));
+        });
+
     public static Command Create() => Group(
-        "host", "Manage OSD hosts: list their disks, put them into maintenance mode or remove them.",
+        "host", "Manage OSD hosts: add them, list their disks, put them into maintenance mode or remove them.",
+        Add,
+        Define(
+            "grant", "Allow a host to attach and serve the volumes of a pool.", Host, Text("pool", "Pool name."),
+            (cli, host, pool) => cli.ShowAsync(cli.Admin.Hosts.GrantPoolAsync(host, pool, cli.Token))),
         Define("ls", "List hosts.", cli => cli.ShowAsync(
             cli.Admin.Hosts.ListAsync(cli.Token),
             static hosts => TextTable.Format("HOST|>UP|>IN|>SIZE|>USED|STATE|OSDS", hosts, static h =>

@@ -17,8 +17,7 @@ internal static class MonitorCommands
         DefineMembership(
             "add",
             "Add a monitor to the cluster. It joins the quorum once it is running and has caught up. To add and start a monitor in one "
-            + "step, "
-            + "run 'cairn-bootstrap-mon' on its host."),
+            + "step, use 'cairn host add --monitor'."),
         DefineMembership(
             "replace",
             "Move a monitor to a new address or host. The new instance replaces the old one after starting and catching up with the "
@@ -58,7 +57,9 @@ internal static class MonitorCommands
         Text("name", "Monitor name, for example d."),
         Text("address", $"Address that the monitor listens on, as HOST or HOST:PORT. Default port: {MonitorAdmin.DefaultPort}."),
         Text("--raft HOST:PORT", "Address for Raft traffic between monitors. Default: the monitor's address, with the port number plus 1."),
-        (cli, name, address, raft) => cli.ShowAsync(cli.Admin.Monitors.AddAsync(name, address, raft, verb == "replace", cli.Token)));
+        Flag("--as-monitor", "Authenticate with the monitor's own key. Use this on its host, which then needs no administrator key."),
+        (cli, name, address, raft, asMonitor) =>
+            cli.ShowAsync(cli.Admin.Monitors.AddAsync(name, address, raft, verb == "replace", asMonitor, cli.Token)));
 
     private static string FormatState(MonitorStatus monitor, string leader) => monitor switch
     {

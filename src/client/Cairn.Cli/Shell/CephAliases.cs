@@ -12,7 +12,7 @@ namespace Cairn.Cli.Shell;
 internal static class CephAliases
 {
     private const string NoOrchestratorHint =
-        "Cairn has no orchestrator. To set up a host, install the packages and run 'cairn-bootstrap-mon' or 'cairn-bootstrap-osd'; "
+        "Cairn has no orchestrator. To set up a host, install the package and run 'cairn-bootstrap'; "
         + "the daemons are managed by systemd. See 'cairn host --help'";
 
     private const string PoolRemovalHint = "use 'cairn pool rm NAME NAME --yes-i-really-mean-it' to remove a pool and all its objects";

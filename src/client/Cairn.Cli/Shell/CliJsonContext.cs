@@ -39,6 +39,8 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(InconsistentPg))]
 [JsonSerializable(typeof(IssuedCertificate))]
 [JsonSerializable(typeof(JoinToken))]
+[JsonSerializable(typeof(JoinResult))]
+[JsonSerializable(typeof(IReadOnlyList<HostToken>))]
 [JsonSerializable(typeof(JsonElement))]
 [JsonSerializable(typeof(LogRecord))]
 [JsonSerializable(typeof(MarkUnfoundLostView))]

@@ -23,12 +23,11 @@ internal static class GlobalOptions
                 result, $"invalid value '{string.Join(' ', result.Tokens.Select(t => t.Value))}' for --format: expected 'plain' or 'json'"),
     };
 
-    public static readonly Option<string> Id = new("--id")
+    public static readonly Option<string?> Id = new("--id")
     {
-        Description = "Authenticate with the certificate of client.ID. Default: $CAIRN_ID, or admin.",
+        Description = "Authenticate with the certificate of client.ID. Default: $CAIRN_ID, then admin, then this host's name.",
         HelpName = "ID",
         Recursive = true,
-        DefaultValueFactory = _ => Environment.GetEnvironmentVariable("CAIRN_ID") is { Length: > 0 } id ? id : "admin",
     };
 
     public static readonly Option<string?> As = new("--as")

@@ -38,7 +38,8 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
 
     public string ConfigFile => ConfOption ?? ClusterDiscovery.FindConfigFile();
 
-    public string ClientId => parsed.GetValue(GlobalOptions.Id)!;
+    public string ClientId => parsed.GetValue(GlobalOptions.Id)
+        ?? (Environment.GetEnvironmentVariable("CAIRN_ID") is { Length: > 0 } id ? id : ClusterDiscovery.FindClientId(ConfigFile));
 
     public string[] Settings => parsed.GetValue(GlobalOptions.Set) ?? [];
 

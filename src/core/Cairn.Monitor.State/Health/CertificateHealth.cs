@@ -61,22 +61,18 @@ internal static class CertificateHealth
         }
     }
 
-    /// <summary>Warns if certificates cannot be issued, or could not be after a monitor failure that the quorum would survive.</summary>
+    /// <summary>Warns if certificates cannot be issued. One copy of the key is enough: neither I/O nor a restart needs it.</summary>
     public static void CheckCaKeys(HealthInput input, HealthCheckCollector checks)
     {
-        string[] lacking = [.. input.Monitors.Where(m => input.MonitorStats.GetValueOrDefault(m) is { LacksCaKey: true })];
-        int having = input.Monitors.Count - lacking.Length;
-        if (lacking.Length > 0 && having < (input.Monitors.Count >= 3 ? 2 : 1))
+        if (input.Monitors.Count > 0 && input.Monitors.All(m => input.MonitorStats.GetValueOrDefault(m) is { LacksCaKey: true }))
         {
             checks.Add(
                 "MON_CA_KEY_MISSING",
                 HealthSeverity.HealthWarn,
-                having == 0
-                    ? "no monitor has the CA key; hosts cannot join and certificates cannot be renewed"
-                    : $"only mon.{input.Monitors.Except(lacking).First()} has the CA key; hosts cannot join while it is down",
-                (ulong)lacking.Length,
-                [.. lacking.Select(static m =>
-                    $"mon.{m} cannot read the current CA key; copy ca.key to the TLS directory of its host, "
+                "no monitor has the CA key; hosts cannot join and certificates cannot be renewed",
+                (ulong)input.Monitors.Count,
+                [.. input.Monitors.Select(static m =>
+                    $"mon.{m} cannot read the current CA key; restore ca.key to the TLS directory of its host, "
                     + $"and run 'cairn-bootstrap-mon --id {m}' there")]);
         }
     }

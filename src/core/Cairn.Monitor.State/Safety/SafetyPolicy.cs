@@ -180,9 +180,10 @@ public static class SafetyPolicy
         command.AlreadyInMaintenance.AddRange(state.InMaintenance.Select(static osd => osd.Value));
         IEnumerable<OsdId> onHosts = OsdHostResolver.GetCrushHosts(map, osds)
             .SelectMany(host => map.Crush.Tree.GetDevicesUnder(map.Crush.Tree.FindBucket(host)!.Id)).Select(static id => new OsdId(id));
-        return CheckOkToStop(state, [.. osds.Union(onHosts)], [.. seen.GetColocatedMonitors(map, osds)], seen).Reason is { } reason
-            ? ChangeResult.Refused(ErrorCode.UnsafeToStop, $"{reason}. Nothing was changed; use --force to enter maintenance mode anyway")
-            : null;
+        SafetyVerdict verdict = CheckOkToStop(state, [.. osds.Union(onHosts)], [.. seen.GetColocatedMonitors(map, osds)], seen);
+        return verdict.Reason is null ? null : ChangeResult.Refused(
+            verdict.Code == ErrorCode.PgUnavailable ? ErrorCode.PgUnavailable : ErrorCode.UnsafeToStop,
+            $"{verdict.Reason}. Nothing was changed; use --force to enter maintenance mode anyway");
     }
 
     private static ChangeResult? CheckMonitorRemoval(MonitorState state, string name, ClusterObservation seen)

@@ -61,7 +61,7 @@ internal sealed class DivergentLogHandler(
             MonitorLog.RaftLogDiverged(logger, leader.Name, reply?.HistoryLoss is { Length: > 0 } lost
                 ? $"Not resetting this monitor, because the leader's map history is incomplete: {lost}"
                 : "Cannot determine from the OSDs' maps which history is correct. To re-add this monitor as a new member, stop it, "
-                    + "remove its data directory, and run 'cairn-bootstrap-mon'");
+                    + "remove its data directory, and run 'cairn host add HOST --monitor'");
         }
     }
 }

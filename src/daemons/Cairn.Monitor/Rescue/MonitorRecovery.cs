@@ -226,6 +226,6 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         DaemonFileOwnership.ChownToParentOwner(_dataDirectory);
         output.WriteLine($"mon.{_settings.Name} is now the only monitor, continuing from map epoch {plan.Map.Epoch}; start it now"
             + (old is null ? "" : $" (its previous data is in {old})")
-            + ". Do not start the other monitors with their old data; remove their data directories and run 'cairn-bootstrap-mon'");
+            + ". Do not start the other monitors with their old data; remove it and run 'cairn host add HOST --monitor'");
     }
 }

@@ -14,7 +14,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Osd.Commands;
 
-/// <summary>The <c>cairn-osd disks</c> and <c>cairn-osd zap</c> commands, which list and wipe the disks of this host.</summary>
+/// <summary>The commands of <c>cairn-osd</c> that list, identify and wipe the disks of this host.</summary>
 internal static class DiskCommands
 {
     /// <summary>The client name to use. A host that joined with a token has its own client key instead of the administrator's.</summary>
@@ -55,6 +55,22 @@ internal static class DiskCommands
             return Task.FromResult(0);
         }));
         return list;
+    }
+
+    /// <inheritdoc cref="CreateListCommand"/>
+    public static Command CreateIdentifyCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
+    {
+        Argument<string> store = new("store") { Description = "Block device, or the file 'block' in the data directory of an OSD." };
+        Command identify = new("identify", "Print the ID of the OSD of this cluster that a store belongs to.") { store, conf };
+        identify.SetAction((parsed, _) => guard(() =>
+        {
+            (string path, Guid fsid) = (parsed.GetRequiredValue(store), KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid);
+            Console.WriteLine(DiskTool.Inspect(path).Owner is { } owner && owner.Fsid == fsid
+                ? owner.OsdId
+                : throw new OsdStartException(ErrorCode.NotFound, $"{path} contains no OSD of cluster {fsid}"));
+            return Task.FromResult(0);
+        }));
+        return identify;
     }
 
     /// <inheritdoc cref="CreateListCommand"/>

@@ -31,6 +31,7 @@ internal static class OsdCommandLine
             () => RunCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), stopping)));
         root.Subcommands.Add(CreateMkfsCommand());
         root.Subcommands.Add(DiskCommands.CreateListCommand(ConfOption, RunWithErrorHandlingAsync));
+        root.Subcommands.Add(DiskCommands.CreateIdentifyCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(DiskCommands.CreateZapCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(StoreCommands.Create(
             [IdOption, ConfOption, SetOption], parsed => LoadConfig(parsed).GetText("osd_data"), RunWithErrorHandlingAsync));

@@ -1,0 +1,90 @@
+using Cairn.Admin.Auth;
+using Cairn.Admin.Connection;
+using Cairn.Admin.Monitors;
+using Cairn.Common;
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Messaging.Wire;
+
+namespace Cairn.Admin.Hosts;
+
+/// <summary>
+/// Gives a host its own client, and one token for all the keys that it needs. Every step can be repeated, and none revokes anything:
+/// the keys of a previous installation are revoked when the host redeems the token.
+/// </summary>
+internal static class HostEnrollment
+{
+    private const int MaxNameLength = 63;
+
+    public static async Task<HostToken> AddAsync(
+        MonitorConnection monitors, string host, HostJoinOptions options, CancellationToken cancellationToken)
+    {
+        EntityName client = GetClient(host);
+        OsdMap map = await monitors.GetMapAsync(cancellationToken);
+        int[] stopped = [.. map.GetOsdIds().Where(o => map.GetOsd(o) is { Up: false, Destroyed: false }).Select(static o => o.Value)];
+        if (options.MovedOsds.Except(stopped).ToArray() is [var unavailable, ..])
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument, $"osd.{unavailable} cannot be moved to {host}: it must exist and be down; see 'cairn osd tree'");
+        }
+
+        List<EntityName> daemons =
+            [.. stopped.Where(o => map.GetHostName(o) == host || options.MovedOsds.Contains(o)).Select(EntityName.Osd)];
+        if (options.Monitor)
+        {
+            QuorumStatus quorum = QuorumStatus.From(await monitors.GetMonStatAsync(cancellationToken));
+            if (quorum.Monitors.Any(m => m.Name == host && m is { InQuorum: true, Joining: false }))
+            {
+                monitors.Notify($"mon.{host} is already in the quorum, and keeps its key");
+            }
+            else
+            {
+                daemons.Insert(0, EntityName.Monitor(host));
+            }
+        }
+
+        await GrantAsync(monitors, host, options.Pools, ["profile osd-host"], cancellationToken);
+        Task<Token> CreateAsync(EntityName entity) =>
+            JoinTokens.CreateAsync(monitors, new CertificateRequest(entity, [], Confirm: true), options.Lifetime, cancellationToken);
+        Token token = await CreateAsync(client);
+        foreach (EntityName daemon in daemons)
+        {
+            Token next = await CreateAsync(daemon);
+            token.DaemonClaims.Add(next.Claim);
+            token.Epoch = next.Epoch;
+        }
+
+        return new HostToken(host, JoinTokens.Format(token), [.. daemons.Select(static d => $"{d}")]);
+    }
+
+    /// <summary>Adds grants to the host's client, which is created if necessary. Its other grants are kept.</summary>
+    public static async Task<CommandOutcome> GrantAsync(
+        MonitorConnection monitors, string host, IEnumerable<string> pools, string[] monGrants, CancellationToken cancellationToken)
+    {
+        static string Append(string caps, IEnumerable<string> grants) =>
+            string.Join(", ", caps.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Union(grants));
+
+        string entity = $"{GetClient(host)}";
+        string[] volumes = [.. pools.Select(static pool => pool.AsSpan().ContainsAny(",; \t")
+            ? throw new AdminException(ErrorCode.InvalidName, $"invalid pool name '{pool}': specify each pool separately")
+            : $"profile volumes pool={pool}")];
+        OsdMap map = await monitors.GetMapAsync(cancellationToken);
+        ClientCaps old = ClientCaps.Get(map, entity);
+        Capabilities caps = new() { Mon = Append(old.Mon, [.. monGrants, .. volumes]), Osd = Append(old.Osd, volumes) };
+        return await monitors.ApplyAsync(
+            map.Auth.ContainsKey(entity) || monGrants.Length == 0
+                ? new() { AuthCaps = new() { Entity = entity, Caps = caps } }
+                : new() { AuthAdd = new() { Entity = entity, Caps = caps } },
+            cancellationToken);
+    }
+
+    private static EntityName GetClient(string host) =>
+        host is { Length: > 0 and <= MaxNameLength } and not "admin"
+        && host.All(static c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c == '-')
+            ? EntityName.Client(host)
+            : throw new AdminException(
+                ErrorCode.InvalidName,
+                $"invalid host name '{host}': expected the output of 'hostname -s', which must consist of lowercase letters, digits and "
+                + "hyphens, and must not be 'admin'");
+}
