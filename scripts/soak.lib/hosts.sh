@@ -1,6 +1,6 @@
 # Minimal Debian 12 hosts with a real systemd. Source this file. Each host is a container over a shared base image, with a network
 # namespace on a common bridge (host 1 is 10.77.0.11), a file system at /srv/disk1 that is mounted late, and a blank device /dev/sdb.
-#   hosts_setup DIR; host_create 1; host_boot 1; on 1 COMMAND; copy_conf 1 2; host_power_off 1; host_shut_down 1; hosts_teardown
+#   hosts_setup DIR; host_create 1; host_boot 1; on 1 COMMAND; host_power_off 1; host_shut_down 1; hosts_teardown
 
 need debootstrap debootstrap
 need systemd-nspawn systemd-container
@@ -28,13 +28,13 @@ hosts_setup() {
 
 # host_create NUMBER [SIZE_OF_EACH_DISK]
 host_create() {
-    local n=$1 size=${2:-4G} dir=$HOSTS/$1 net=$HOSTS_NET-$1 units file
-    mkdir -p "$dir"/{up,work,root}
+    local n=$1 size=${2:-4G} dir=$HOSTS/$1 net=$HOSTS_NET-$1 file
+    mkdir -p "$dir/root"
     ip netns add "$net"
     ip -n "$net" link set lo up
     ip -n "$net" link add eth0 type veth peer name "p$n" netns "$HOSTS_NET"
     ip -n "$HOSTS_NET" link set "p$n" master br0 up
-    ip -n "$net" addr add "10.77.0.1$n/24" dev eth0
+    host_set_network "$n" 10.77.0
     ip -n "$net" link set eth0 up
     for file in a b; do
         truncate -s "$size" "$dir/$file.img"
@@ -44,8 +44,16 @@ host_create() {
         chgrp disk "$(cat "$dir/loop.$file")"
         chmod 0660 "$(cat "$dir/loop.$file")"
     done
-    units=$dir/up/etc/systemd/system
-    mkdir -p "$units/local-fs.target.wants" "$dir/up/srv/disk1"
+    host_erase_system "$n"
+}
+
+# Gives a stopped host a new system disk. Its other disks are kept.
+host_erase_system() {
+    local n=$1 dir=$HOSTS/$1 units=$HOSTS/$1/up/etc/systemd/system
+    ! mountpoint -q "$dir/root" || umount "$dir/root"
+    rm -rf "$dir"/{up,work}
+    mkdir -p "$dir/work" "$units/local-fs.target.wants" "$dir/up/srv/disk1" "$dir/up/etc/apt/apt.conf.d"
+    echo 'APT::Get::Assume-Yes "true"; APT::Install-Recommends "false";' >"$dir/up/etc/apt/apt.conf.d/unattended"
     echo "host$n" >"$dir/up/etc/hostname"
     printf '[Unit]\nDescription=Disk 1\n[Mount]\nWhat=/dev/sda1\nWhere=/srv/disk1\nType=ext4\n' >"$units/srv-disk1.mount"
     ln -s ../srv-disk1.mount "$units/local-fs.target.wants/srv-disk1.mount"
@@ -75,8 +83,8 @@ on() {
         env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TERM=dumb LANG=C.UTF-8 "$@"
 }
 
-# Like scp -r, preserves modes but not owners.
-copy_conf() { on "$1" tar -C /etc -cf - cairn | on "$2" tar -C /etc --no-same-owner -xf -; }
+# host_set_network NUMBER PREFIX: moves a host to the network PREFIX.0/24.
+host_set_network() { ip -n "$HOSTS_NET-$1" addr flush dev eth0 && ip -n "$HOSTS_NET-$1" addr add "$2.1$1/24" dev eth0; }
 
 host_wait_stopped() {
     for _ in $(seq 150); do
