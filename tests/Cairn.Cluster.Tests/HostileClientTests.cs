@@ -62,11 +62,23 @@ public sealed class HostileClientTests(SharedCluster shared)
             await AssertDeniedAsync(
                 expected, async options => await new OsdAdmin.OsdAdminClient(toOsd).ListOpsAsync(new ListOpsRequest(), options));
             await AssertDeniedAsync(
+                expected, async options => await new OsdAdmin.OsdAdminClient(toOsd).StopOsdAsync(new StopOsdRequest(), options));
+            await AssertDeniedAsync(
                 expected, async options => await new ObjectService.ObjectServiceClient(toOsd).OperateAsync(new OperateRequest(), options));
             using GrpcChannel toMonitor = GrpcChannelFactory.Create(config.MonitorHosts[0], identity, EntityType.Monitor);
             await AssertDeniedAsync(
                 expected,
                 async options => await new MonitorService.MonitorServiceClient(toMonitor).GetMapsAsync(new GetMapsRequest(), options));
+        }
+
+        // Only the monitors and the administrator may stop an OSD.
+        await cluster.CairnAsync("auth", "issue", "client.unknown");
+        foreach (EntityName entity in (EntityName[])[EntityName.Osd(0), EntityName.Client("unknown")])
+        {
+            using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, entity);
+            using GrpcChannel toOsd = GrpcChannelFactory.Create(HostPort.Parse(map.Osds[0]!.AdminAddress), identity, EntityType.Osd);
+            await AssertDeniedAsync(
+                $"{entity}", async options => await new OsdAdmin.OsdAdminClient(toOsd).StopOsdAsync(new StopOsdRequest(), options));
         }
     }
 
