@@ -92,7 +92,9 @@ public sealed partial class VolumeSnapshots
     public async Task<VolumeSnapshot> FindAsync(VolumeReference volume, DateTimeOffset at, CancellationToken cancellationToken = default)
     {
         IReadOnlyList<VolumeSnapshot> all = await ListAsync(volume, cancellationToken).NoContext();
-        return all.LastOrDefault(s => s.Created <= at) ?? throw new VolumeNotFoundException(
+
+        // A snapshot that was created while the clock was behind must not hide the ones before it.
+        return all.Where(s => s.Created <= at).MaxBy(static s => (s.Created, s.Id)) ?? throw new VolumeNotFoundException(
             $"volume '{volume}' has no snapshot taken at or before {at.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}"
                 + (all.Count > 0 ? $"; the oldest was created at {all[0].Created.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}" : ""),
             ErrorCode.SnapshotNotFound);

@@ -23,13 +23,31 @@ public sealed class ImportTests
     public void A_diff_from_a_copy_applies_to_the_unnamed_snapshot_that_the_copy_was_made_from() => Simulate(async world =>
     {
         await world.CreateFilledAsync(1, objects: 2);
-        VolumeSnapshot unnamed = await world.Pool.Snapshots.CreateAsync("v");
-        MemoryStream CreateFailback() => CreateDiff($"snapshot-{unnamed.Id}", "back", Size);
-        await FailsAsync(ErrorCode.DiffMismatch, world.Pool.Transfer.ImportDiffAsync("v", CreateFailback()));
+        long id = (await world.Pool.Snapshots.CreateAsync("v")).Id;
+        await FailsAsync(
+            ErrorCode.DiffMismatch, world.Pool.Transfer.ImportDiffAsync("v", CreateDiff($"snapshot-{id}-0123abcd", "back", Size)));
 
-        await world.Pool.Transfer.ExportDiffAsync("v", new MemoryStream(), null, unnamed.Label);
-        await world.Pool.Transfer.ImportDiffAsync("v", CreateFailback());
+        // This one came from another cluster, with the same ID. Restoring it would pass the check of the base, but corrupt the volume.
+        await world.Pool.Transfer.ImportDiffAsync("v", CreateDiff(await GetDiffNameAsync(), $"snapshot-{id}", Size));
+        await world.Pool.Snapshots.RestoreAsync("v", $"{id}");
+        await world.Pool.Transfer.ImportDiffAsync("v", CreateDiff(await GetDiffNameAsync(), "back", Size));
         AssertBytes([.. Bytes(9, Block), .. Bytes(1, Size - Block)], await world.ReadAsync());
+
+        async Task<string?> GetDiffNameAsync()
+        {
+            MemoryStream diff = new();
+            await world.Pool.Transfer.ExportDiffAsync("v", diff, null, $"{id}");
+            diff.Position = 0;
+            return (await new RbdDiffReader(diff).ReadHeaderAsync(CancellationToken.None)).To;
+        }
+    });
+
+    [Fact]
+    public void A_chain_of_diffs_from_an_earlier_release_is_continued() => Simulate(async world =>
+    {
+        await world.Pool.Transfer.ImportDiffAsync("v", CreateDiff(null, "snapshot-23", Size));
+        await world.Pool.Transfer.ImportDiffAsync("v", CreateDiff("snapshot-23-0123abcd", "snapshot-24-0123abcd", Size));
+        await FailsAsync(ErrorCode.DiffMismatch, world.Pool.Transfer.ImportDiffAsync("v", CreateDiff("snapshot-24-ffffffff", "x", Size)));
     });
 
     [Fact]

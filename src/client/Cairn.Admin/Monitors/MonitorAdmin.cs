@@ -1,12 +1,10 @@
 using System.Net;
 using Cairn.Admin.Connection;
 using Cairn.Admin.Osds;
-using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
-using Cairn.Security;
 
 namespace Cairn.Admin.Monitors;
 
@@ -41,22 +39,13 @@ public sealed class MonitorAdmin
     /// <param name="address">HOST or HOST:PORT.</param>
     /// <param name="raftAddress">The address for Raft traffic. If null, it is the next port.</param>
     /// <param name="isMove">Whether the monitor is already a member, and is moving to this address.</param>
-    /// <param name="asMonitor">Whether to authenticate with the monitor's own key, which must be in this host's TLS directory.</param>
-    public async Task<CommandOutcome> AddAsync(
-        string name, string address, string? raftAddress = null, bool isMove = false, bool asMonitor = false,
-        CancellationToken cancellationToken = default)
+    public Task<CommandOutcome> AddAsync(
+        string name, string address, string? raftAddress = null, bool isMove = false, CancellationToken cancellationToken = default)
     {
         HostPort service = ParseAddress(address);
         HostPort raft = raftAddress is null ? service with { Port = service.Port + 1 } : ParseAddress(raftAddress);
         MonAdd add = new() { Name = ParseName(name), Address = $"{service}", RaftAddress = $"{raft}", IsMove = isMove };
-        if (asMonitor)
-        {
-            _monitors.ThrowIfActingForUser("use a monitor's key");
-        }
-
-        await using MonitorConnection? own =
-            asMonitor ? _monitors.WithIdentity(EntityIdentity.Load(_monitors.Config.TlsDirectory, EntityName.Monitor(add.Name))) : null;
-        return await (own ?? _monitors).ApplyAsync(new() { MonAdd = add }, cancellationToken);
+        return _monitors.ApplyAsync(new() { MonAdd = add }, cancellationToken);
     }
 
     /// <summary>Removes a monitor, whose daemon then exits.</summary>

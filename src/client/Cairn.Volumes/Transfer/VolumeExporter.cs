@@ -65,7 +65,7 @@ internal sealed class VolumeExporter(VolumePool pool)
                     .NoContext();
                 await output.WriteAsync(new[] { RbdDiff.Tag.End }, cancellationToken).NoContext();
                 await output.FlushAsync(cancellationToken).NoContext();
-                if (end is not null && (end.Name.Length == 0 || start?.Name.Length == 0))
+                if (end is not null && (end.IsScheduled || start is { IsScheduled: true }))
                 {
                     VolumeMarkDiffBase mark = new() { Previous = (ulong)(start?.Id ?? 0) };
                     await pool.SendAsync(info, new() { Snapshot = $"{end.Id}", MarkDiffBase = mark }, cancellationToken).NoContext();
@@ -85,10 +85,8 @@ internal sealed class VolumeExporter(VolumePool pool)
         }
     }
 
-    /// <summary>A snapshot ID is meaningful only in this cluster, so an unnamed snapshot is given a name.</summary>
-    public static string GetExportName(string name, long id) => name.Length > 0 ? name : $"snapshot-{id}";
-
-    private static string? GetExportName(VolumeSnapshot? snapshot) => snapshot is null ? null : GetExportName(snapshot.Name, snapshot.Id);
+    private static string? GetExportName(VolumeSnapshot? snapshot) =>
+        snapshot is null ? null : DiffSnapshotNames.Get(snapshot.Volume.Id, snapshot.Id, snapshot.Name);
 
     /// <summary>Reads the extents concurrently, and writes them one at a time and in order.</summary>
     private static Task CopyAsync(

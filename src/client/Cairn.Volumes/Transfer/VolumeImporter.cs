@@ -78,7 +78,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         Volume current, VolumeInfo volume, string? from, ulong fromId, CancellationToken cancellationToken)
     {
         Volume? baseline = from is null ? null : current.AtSnapshot((long)fromId);
-        string? label = from == VolumeExporter.GetExportName("", (long)fromId) ? $"{fromId}" : from;
+        string? label = from?.StartsWith(DiffSnapshotNames.Prefix, StringComparison.Ordinal) == true ? $"{fromId}" : from;
         VolumeException CreateMismatch() => new(
             ErrorCode.DiffMismatch,
             from is null
@@ -135,17 +135,13 @@ internal sealed class VolumeImporter(VolumePool pool)
         }
 
         VolumeInfo volume = VolumeInfo.From(pool.Context, found.Record);
-        if (found.Snapshots.Any(s => s.Name == header.To))
+        if (header.To is not null && DiffSnapshotNames.Find(found, header.To) is not null)
         {
             throw new VolumeExistsException(
                 $"this diff has already been applied: volume {volume} has a snapshot '{header.To}'", ErrorCode.SnapshotExists);
         }
 
-        // A diff that returns from a copy may be based on an unnamed snapshot. Only one that was exported can be meant: the ID of any
-        // other may match by chance.
-        var bases = found.Snapshots.Where(s => s.Name == header.From)
-            .Concat(found.Snapshots.Where(s => s.DiffBase && VolumeExporter.GetExportName(s.Name, (long)s.Id) == header.From));
-        ulong fromId = header.From is null ? 0 : bases.FirstOrDefault() is { } snapshot
+        ulong fromId = header.From is null ? 0 : DiffSnapshotNames.FindBase(found, header.From) is { } snapshot
             ? snapshot.Id
             : throw new VolumeException(
                 ErrorCode.DiffMismatch,
