@@ -34,6 +34,8 @@ public sealed class InputErrorTests : IAsyncDisposable
     [Theory]
     [InlineData("volume export data/v --sparse", "'--sparse'")]
     [InlineData("get name -x -p data", "'-x'")]
+    [InlineData("volume export data/v /dev/fd/9999", "not passed")]
+    [InlineData("volume export data/v \uFFFD", "UTF-8")]
     [InlineData("volume rm data/v --retention 7", "7d")]
     [InlineData("volume resize data/v -10M", "+50G")]
     public async Task Input_that_could_be_misread_destructively_is_rejected(string command, string expected)

@@ -1,7 +1,6 @@
 using Cairn.Admin;
 using Cairn.Admin.Files;
 using Cairn.Cli.Shell;
-using Cairn.Linux;
 using Cairn.Common;
 
 namespace Cairn.Cli.Commands;
@@ -44,7 +43,7 @@ internal static class ObjectCommands
         {
             FileTransfer files = recursive && path is not null ? throw Usage("-r takes exactly one argument: the destination directory")
                 : await open();
-            string directory = recursive ? KernelPath.ResolveParents(name) : "";
+            string directory = recursive ? ParseLocalPath(name) : "";
             path ??= Path.GetFileName(files.Prefix + name);
             await (recursive ? TransferAsync(cli, "downloaded", name, count => files.DownloadTreeAsync(directory, count, cli.Token))
                 : StandardOutput.IsStandardOutputPath(path) ? files.DownloadAsync(name, new StandardOutput(), cli.Token)

@@ -21,7 +21,7 @@ internal static class Parameters
     public static Parameter<string> Text(string usage, string description) => Create<string>(usage, description, null);
 
     /// <summary>Creates a parameter that names a local file or directory.</summary>
-    public static Parameter<string> LocalPath(string usage, string description) => Value(usage, description, KernelPath.ResolveParents);
+    public static Parameter<string> LocalPath(string usage, string description) => Value(usage, description, ParseLocalPath);
 
     /// <summary>Creates an argument that takes one or more values, or an option that can be repeated.</summary>
     public static Parameter<string[]> Texts(string usage, string description) => Values(usage, description, static texts => texts);
@@ -68,6 +68,13 @@ internal static class Parameters
         text => int.TryParse(text, NumberStyles.None, null, out int number) && number >= min && number <= max ? number : throw Usage(
             $"invalid value '{text}' for {usage.Split(' ')[0]}: expected {(max == int.MaxValue ? $"at least {min}" : $"{min} to {max}")}"))
         .Default(defaultValue);
+
+    /// <summary>Rejects paths that would lead .NET to a file that the user does not mean.</summary>
+    public static string ParseLocalPath(string text) =>
+        text.Contains('\uFFFD', StringComparison.Ordinal) ? throw Invalid("path", text, "valid UTF-8")
+        : Path.GetDirectoryName(text) is "/dev/fd" or "/proc/self/fd" && int.TryParse(Path.GetFileName(text), out int descriptor)
+            && !StandardOutput.IsInherited(descriptor) ? throw Usage($"{text} was not passed to this process; sudo closes descriptors")
+        : KernelPath.ResolveParents(text);
 
     public static long ParseBytes(string text) =>
         QuantityParser.ParseBytes(text) ?? throw Invalid("size", text, "a value such as 4096, 4KiB or 4M");

@@ -17,8 +17,7 @@ internal sealed class StandardOutput : Stream
     private const short Writable = 4; // POLLOUT
     private const int GetDescriptorFlags = 1; // F_GETFD
 
-    // If the caller closed standard output, the runtime has reused its number. Only an inherited descriptor lacks FD_CLOEXEC.
-    private static readonly bool IsInherited = Libc.fcntl(Descriptor, GetDescriptorFlags) == 0;
+    private static readonly bool IsOpen = IsInherited(Descriptor);
 
     public override bool CanRead => false;
 
@@ -34,6 +33,9 @@ internal sealed class StandardOutput : Stream
         set => throw new NotSupportedException();
     }
 
+    /// <summary>The runtime uses the numbers that the caller has left free. Only an inherited descriptor lacks FD_CLOEXEC.</summary>
+    public static bool IsInherited(int descriptor) => Libc.fcntl(descriptor, GetDescriptorFlags) == 0;
+
     public static bool IsBrokenPipe(Exception e) => e is IOException { HResult: BrokenPipe };
 
     /// <summary>Whether a destination is standard output, so that nothing but the data may be printed.</summary>
@@ -46,7 +48,7 @@ internal sealed class StandardOutput : Stream
     {
         while (!buffer.IsEmpty)
         {
-            if (!IsInherited)
+            if (!IsOpen)
             {
                 throw new IOException("cannot write to standard output: it is closed");
             }

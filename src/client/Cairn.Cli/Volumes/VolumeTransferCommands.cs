@@ -2,7 +2,6 @@ using Cairn.Admin.Files;
 using Cairn.Admin.Volumes;
 using Cairn.Cli.Shell;
 using Cairn.Common;
-using Cairn.Linux;
 using Cairn.Volumes;
 using static Cairn.Cli.Volumes.VolumeCommands;
 
@@ -67,7 +66,7 @@ internal static class VolumeTransferCommands
     private static Parameter<string> Since => Text("--from SNAPSHOT", "Export only the changes made since this snapshot, in diff format.");
 
     private static Parameter<string> Input(string description) =>
-        Value("file", description, static text => KernelPath.ResolveParents(text) is var path && path != "-" && Directory.Exists(path)
+        Value("file", description, static text => ParseLocalPath(text) is var path && path != "-" && Directory.Exists(path)
         ? throw Usage($"{path} is a directory, not an image file; to upload its files as objects, use 'cairn put -r'")
         : path);
 
