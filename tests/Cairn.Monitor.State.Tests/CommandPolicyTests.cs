@@ -85,6 +85,21 @@ public sealed class CommandPolicyTests
         Assert.Equal(isAllowed, Allows("profile osd-host", new() { AuthCreateToken = new() { Token = new() { Entity = "osd.3" } } }));
     }
 
+    [Fact]
+    public void A_host_adds_only_its_own_monitor_and_only_while_that_has_a_key()
+    {
+        bool CanAdd(string name) => Allows("profile osd-host", new() { MonAdd = new() { Name = name } });
+        Assert.False(CanAdd("test"));
+        foreach (string monitor in (string[])["mon.test", "mon.other"])
+        {
+            _world.Command(new Command { AuthIssue = new() { Certificate = new() { Entity = monitor, KeyId = 1 }, KeepExisting = true } });
+        }
+
+        Assert.Equal((true, false), (CanAdd("test"), CanAdd("other")));
+        _world.Command(new Command { AuthRevoke = new() { Entity = "mon.test", Confirm = true } });
+        Assert.False(CanAdd("test"));
+    }
+
     [Theory]
     [InlineData("client.web-*", "client.web-alice", true)]
     [InlineData("client.web-*", "client.bob", false)]

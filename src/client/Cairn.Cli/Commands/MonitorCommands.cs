@@ -57,9 +57,7 @@ internal static class MonitorCommands
         Text("name", "Monitor name, for example d."),
         Text("address", $"Address that the monitor listens on, as HOST or HOST:PORT. Default port: {MonitorAdmin.DefaultPort}."),
         Text("--raft HOST:PORT", "Address for Raft traffic between monitors. Default: the monitor's address, with the port number plus 1."),
-        Flag("--as-monitor", "Authenticate with the monitor's own key. Use this on its host, which then needs no administrator key."),
-        (cli, name, address, raft, asMonitor) =>
-            cli.ShowAsync(cli.Admin.Monitors.AddAsync(name, address, raft, verb == "replace", asMonitor, cli.Token)));
+        (cli, name, address, raft) => cli.ShowAsync(cli.Admin.Monitors.AddAsync(name, address, raft, verb == "replace", cli.Token)));
 
     private static string FormatState(MonitorStatus monitor, string leader) => monitor switch
     {

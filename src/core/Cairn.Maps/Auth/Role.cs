@@ -15,7 +15,9 @@ public enum Role
     /// <summary>Manages the objects, volumes and settings of a pool (<c>profile pool-owner pool=NAME</c>).</summary>
     PoolOwner = 4,
 
-    /// <summary>Creates OSDs, and gets their certificates or releases them until they first boot (<c>profile osd-host</c>).</summary>
+    /// <summary>
+    /// Creates OSDs, gets their certificates or releases them until they first boot, and adds its own monitor (<c>profile osd-host</c>).
+    /// </summary>
     OsdHost = 8,
 
     /// <summary>Acts for other clients (<c>profile gateway user=NAME</c>).</summary>

@@ -48,7 +48,8 @@ public static class CommandPolicy
         // These can destroy data, reduce its redundancy, or lock out clients.
         Action.OsdLost or Action.SetFullRatios or Action.PoolCreate or Action.PoolRemove or Action.PoolRename or Action.CrushSetMap
             or Action.CrushSetTunables or Action.PgTempSet or Action.PrimaryTempSet or Action.UpmapSet or Action.BlocklistAdd
-            or Action.BlocklistRemove or Action.MonAdd or Action.MonRemove => (Write, Role.None),
+            or Action.BlocklistRemove or Action.MonRemove => (Write, Role.None),
+        Action.MonAdd => (Write, Role.OsdHost),
 
         // A client that can grant access can grant it to itself.
         Action.AuthCreateToken => (Access.All, Role.OsdHost),
@@ -68,7 +69,7 @@ public static class CommandPolicy
         Role roles = caps.Roles & (Classify(command.ActionCase)?.Roles ?? Role.None);
         return caps.Allows(GetRequiredAccess(command))
             || (roles.HasFlag(Role.Operator) && IsWithinOperatorLimits(command))
-            || (roles.HasFlag(Role.OsdHost) && IsAboutOwnNewOsd(state, client, command))
+            || (roles.HasFlag(Role.OsdHost) && (IsAboutOwnNewOsd(state, client, command) || AddsOwnMonitor(state, client, command)))
             || (roles.HasFlag(Role.PoolOwner) && IsAboutOwnPool(state.Map, caps, command))
             || IsAllowedByVolumeProfile(state.Map, caps, command);
     }
@@ -100,6 +101,11 @@ public static class CommandPolicy
             || (target is { } id && state.Map?.GetOsd(id) is { Destroyed: false } osd && osd.UpFrom < osd.CreatedIn
                 && (state.ActiveFeatureLevel < FeatureGates.Administration || state.GetOsdRecord(id).CreatedBy == client));
     }
+
+    /// <summary>Whether the command adds the monitor that is named after the client, and an administrator has granted it a key.</summary>
+    private static bool AddsOwnMonitor(MonitorState state, string client, Command command) =>
+        command.MonAdd is { } add && client == $"client.{add.Name}"
+        && state.Certificates.Of($"mon.{add.Name}").Any(c => !state.Map!.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId));
 
     private static bool IsAboutOwnPool(OsdMap? map, MonCaps caps, Command command) => command.PoolSet is { } set
         ? caps.OwnsPool(set.Pool) && !set.Force && PoolOptions.Find(set.Variable) is not null
