@@ -357,7 +357,7 @@ internal sealed class CatalogModel
     {
         if (host.Length > 0)
         {
-            Invalidate(process, volume, h => h.Snapshot is null && h.Process.HostName == host, isForced: true);
+            Invalidate(process, volume, h => (h.Snapshot is null || h.OwnsSnapshot) && h.Process.HostName == host, isForced: true);
             return;
         }
 
