@@ -163,7 +163,7 @@ public sealed class CatalogBackupTests
         RecoveredMaps maps = new("osd.0", [OsdMap.Decode(_world.World.Map.Encode())]);
         MonitorRecoveryPlan plan = MonitorRecoveryPlan.Create(saved, maps, [])!;
         MonitorState recovered = plan.BuildState(new MonitorEntry("b", "10.0.0.2:3300", "10.0.0.2:3301"));
-        _world.World.State = recovered with { Osds = _world.World.State.Osds }; // The OSDs report their feature levels again.
+        _world.World.State = recovered;
         _world.World.NowMs = _world.World.State.ClockMs;
     }
 }

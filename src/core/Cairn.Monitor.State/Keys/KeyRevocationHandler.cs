@@ -134,7 +134,7 @@ internal static partial class KeyRevocationHandler
 
     /// <summary>Returns the reason why an OSD cannot boot, or null. An OSD that would accept revoked certificates must not serve.</summary>
     public static string? GetBootRefusal(Draft draft, OsdId osd, uint featureLevel) =>
-        featureLevel < GetRequiredLevel(draft)
+        featureLevel < GetRequiredLevel(draft.Map)
         ? $"{osd} is running an older release that does not support certificate revocation; upgrade it"
         : null;
 
@@ -144,7 +144,7 @@ internal static partial class KeyRevocationHandler
     /// </summary>
     public static void ResendRevocationList(Draft draft, OsdRecord before)
     {
-        if (before.FeatureLevel < GetRequiredLevel(draft))
+        if (before.FeatureLevel < GetRequiredLevel(draft.Map))
         {
             draft.Map = draft.Map with { Revocations = draft.Map.Revocations with { } };
         }
@@ -155,8 +155,8 @@ internal static partial class KeyRevocationHandler
         : null;
 
     /// <summary>Returns the feature level that an OSD needs to enforce the revocation list.</summary>
-    private static uint GetRequiredLevel(Draft draft) =>
-        !draft.Map.Revocations.Keys.IsEmpty ? FeatureGates.Administration : !draft.Map.Revocations.IsEmpty ? FeatureGates.Operations : 0;
+    public static uint GetRequiredLevel(OsdMap map) =>
+        !map.Revocations.Keys.IsEmpty ? FeatureGates.Administration : !map.Revocations.IsEmpty ? FeatureGates.Operations : 0;
 
     [GeneratedRegex("^((client|mon)\\.[A-Za-z0-9_-]{1,64}|osd\\.(0|[1-9][0-9]{0,8}))\\z")]
     private static partial Regex EntityNamePattern();

@@ -150,5 +150,15 @@ public sealed class MonitorRecoveryPlan
     private OsdRecord BuildOsdRecord(OsdId osd, OsdState state, long clock) =>
         !IsDivergent && state.Equals(_saved.Map?.GetOsd(osd)) && _saved.Osds.TryGetValue(osd, out OsdRecord? record)
             ? record
-            : new OsdRecord { DownSinceUnixMs = state.Up ? 0 : clock, WeightBeforeOut = state.AutoOut ? OsdState.FullWeight : 0 };
+            : new OsdRecord
+            {
+                DownSinceUnixMs = state.Up ? 0 : clock,
+                WeightBeforeOut = state.AutoOut ? OsdState.FullWeight : 0,
+                FeatureLevel = state.Up ? GetImpliedLevel(Map) : 0,
+            };
+
+    /// <summary>Returns the feature level without which an OSD could not be up. It applies until the OSD reports its own.</summary>
+    private static uint GetImpliedLevel(OsdMap map) => Math.Max(
+        Keys.KeyRevocationHandler.GetRequiredLevel(map),
+        map.Pools.Values.Any(static p => p.Flags.HasFlag(PoolFlags.VolumeCatalog)) ? FeatureGates.VolumeCatalog : 0);
 }
