@@ -79,6 +79,38 @@ public sealed class CatalogBackupTests
         Ok(_world.Run("removed", new() { Undelete = new VolumeUndelete() }));
     }
 
+    [Theory]
+    [InlineData(Vms, ErrorCode.VolumeCatalogLoading)]
+    [InlineData(Gold, ErrorCode.VolumeHasClones)]
+    public void A_pool_with_parents_is_not_removed_while_either_catalog_is_loading(long loading, ErrorCode expected)
+    {
+        Ok(_world.Create("gold/base"));
+        Ok(_world.Snapshot("gold/base", "s"));
+        Ok(_world.Clone("gold/base", "s", "web"));
+        Unload(loading);
+        ResultAssert.Is(expected, _world.RemovePool("gold", force: true));
+    }
+
+    [Fact]
+    public void An_undo_snapshot_is_kept_while_it_may_have_unknown_clones()
+    {
+        Ok(_world.Create("gold/base"));
+        Ok(_world.Begin("gold/base", VolumeJobKind.ImportDiff));
+        Unload(Vms);
+        Ok(_world.Finish(_world["gold/base"]));
+        Assert.Single(_world.GetSnapshotIds(_world["gold/base"]));
+    }
+
+    [Fact]
+    public void A_name_in_the_trash_cannot_stand_for_the_ID_of_another_volume()
+    {
+        string id = Ok(_world.Create("db")).Id;
+        Ok(_world.Create(id));
+        Ok(_world.Remove("db"));
+        Ok(_world.Remove(id));
+        ResultAssert.Is(ErrorCode.InvalidArgument, _world.Run(id, new() { Purge = new VolumePurge() }), "several");
+    }
+
     [Fact]
     public void A_surviving_monitor_keeps_its_catalog_if_the_directory_is_older()
     {
@@ -157,6 +189,8 @@ public sealed class CatalogBackupTests
         _world.Advance(60);
         Ok(_world.Run("v", new() { Undelete = new VolumeUndelete() }));
     }
+
+    private void Unload(long pool) => _world.World.State = _world.World.State with { Volumes = _world.Catalog.WithoutPool(pool) };
 
     private void Recover(MonitorState saved)
     {

@@ -200,9 +200,10 @@ internal sealed class CatalogEditor : CatalogView
         return Map.NewestSnapshot;
     }
 
-    /// <summary>Whether a clone, a handle or a job needs the snapshot.</summary>
+    /// <summary>Whether a clone, a handle or a job may need the snapshot. After a recovery, not all of them are known at once.</summary>
     public bool IsSnapshotNeeded(CatalogVolume volume, ulong snapshot) =>
-        !Catalog.GetChildren(volume.Key, snapshot).IsEmpty || volume.LiveHandles.Any(h => h.Snapshot == snapshot)
+        Catalog.GetPendingPools(Map).Any() || IsInGracePeriod(volume.Pool)
+        || !Catalog.GetChildren(volume.Key, snapshot).IsEmpty || volume.LiveHandles.Any(h => h.Snapshot == snapshot)
         || (volume.Record.Job is { } job && (job.Snapshot == snapshot || job.UndoSnapshot == snapshot));
 
     public CatalogVolume RemoveSnapshots(CatalogVolume volume, IReadOnlyCollection<ulong> snapshots)

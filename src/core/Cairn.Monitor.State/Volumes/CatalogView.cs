@@ -106,8 +106,11 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
     /// <summary>Follows the parent links of a volume.</summary>
     /// <param name="snapshot">The snapshot that is read, or 0 for the current content.</param>
-    /// <returns>All ancestors, the number of them that the content depends on, and the reason if the content is unreadable.</returns>
-    public (List<CatalogVolume> All, int Needed, string Damage) GetAncestors(CatalogVolume volume, ulong snapshot = 0)
+    /// <returns>
+    /// All known ancestors, the number of them that the content depends on, the reason if the content is unreadable, and the pool of the
+    /// next ancestor if that is needed but has not been loaded yet.
+    /// </returns>
+    public (List<CatalogVolume> All, int Needed, string Damage, long? PendingPool) GetAncestors(CatalogVolume volume, ulong snapshot = 0)
     {
         List<CatalogVolume> all = [];
         int needed = 0;
@@ -115,27 +118,32 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         {
             bool isNeeded = needed == all.Count && SizeHistory.GetAtSnapshot(record, snapshot).ParentSize > 0;
             CatalogVolume? parent = Catalog.Find(new VolumeKey(link.Pool, link.Id));
+            if (Map.Pools.ContainsKey(link.Pool) && Catalog.Pools.GetValueOrDefault(link.Pool)?.IsLoaded != true && parent is null)
+            {
+                return (all, needed, volume.Record.Damage, isNeeded ? link.Pool : null);
+            }
+
             if (parent is not { Record.Damage.Length: 0 } || parent.Record.ObjectSize != record.ObjectSize
                 || !GetSnapshots(parent).Contains(link.Snapshot) || all.Count == VolumeRecord.MaxAncestors)
             {
                 string missing = $"its parent snapshot in {GetPoolName(link.Pool)} is missing or corrupt";
-                return (all, needed, isNeeded ? missing : volume.Record.Damage);
+                return (all, needed, isNeeded ? missing : volume.Record.Damage, null);
             }
 
             all.Add(parent);
             (needed, snapshot) = (needed + (isNeeded ? 1 : 0), link.Snapshot);
         }
 
-        return (all, needed, volume.Record.Damage);
+        return (all, needed, volume.Record.Damage, null);
     }
 
     /// <summary>Requires that the content can be read, and that the caller has access to it and to every ancestor that it needs.</summary>
     public void RequireReadable(CatalogVolume volume, ulong snapshot, bool isWrite = false)
     {
-        (List<CatalogVolume> ancestors, int needed, string damage) = GetAncestors(volume, snapshot);
-        if (damage.Length > 0 && (ancestors.LastOrDefault() ?? volume).Record.Parent is { } link && Map.Pools.ContainsKey(link.Pool))
+        (List<CatalogVolume> ancestors, int needed, string damage, long? pendingPool) = GetAncestors(volume, snapshot);
+        if (pendingPool is { } pending)
         {
-            GetPool(link.Pool); // The parent may only appear to be missing because its pool's catalog is not loaded yet.
+            GetPool(pending);
         }
 
         VolumeRefusedException.ThrowIf(
@@ -192,7 +200,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     /// <param name="includeSnapshot">Selects the snapshots to list, or null for none.</param>
     public VolumeDescription Describe(CatalogVolume volume, Func<SnapshotRecord, bool>? includeSnapshot = null)
     {
-        (List<CatalogVolume> ancestors, _, string damage) = GetAncestors(volume);
+        (List<CatalogVolume> ancestors, _, string damage, _) = GetAncestors(volume);
         HashSet<ulong> scheduled = includeSnapshot is null
             ? []
             : [.. Map.SnapshotSchedules.GetValueOrDefault(volume.Key.Namespace)?.SnapshotIds ?? []];

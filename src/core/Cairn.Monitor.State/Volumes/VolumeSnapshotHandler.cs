@@ -173,8 +173,7 @@ internal static class VolumeSnapshotHandler
     }
 
     private static bool CanExpire(CatalogEditor editor, CatalogVolume volume, ulong snapshot) =>
-        !editor.IsSnapshotNeeded(volume, snapshot) && !IsDiffBase(volume.GetSnapshot(snapshot))
-        && !editor.Catalog.GetPendingPools(editor.Map).Any() && !editor.IsInGracePeriod(volume.Pool);
+        !editor.IsSnapshotNeeded(volume, snapshot) && !IsDiffBase(volume.GetSnapshot(snapshot));
 
     private static CatalogVolume[] FindAll(CatalogEditor editor, VolumeCommand command, VolumeAccess needed) =>
         [.. command.Volumes.Select(t => editor.Find(t, needed, "create a snapshot of this volume")).DistinctBy(static v => v.Key)];

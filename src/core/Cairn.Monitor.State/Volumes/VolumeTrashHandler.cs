@@ -113,7 +113,13 @@ internal static class VolumeTrashHandler
             editor.RequireKnownUsers(pool.Id);
         }
 
-        editor.RequireNoClones([.. editor.Catalog.Children.Keys.Where(s => s.Volume.Pool == pool.Id)], action, exceptInPool: pool.Id);
+        // Only the map knows all snapshots: the catalog of this pool, or of one with clones, may still be loading.
+        IEnumerable<(VolumeKey, ulong)> snapshots =
+            from set in editor.Map.Snapshots
+            where editor.Map.VolumeFences is not null && set.Key.Pool == pool.Id && VolumeKey.FromNamespace(set.Key) is not null
+            from snapshot in set.Value.All
+            select (VolumeKey.FromNamespace(set.Key)!.Value, snapshot.Id);
+        editor.RequireNoClones([.. snapshots], action, exceptInPool: pool.Id);
         CatalogVolume[] open = [.. catalog.Volumes.Values.Where(v => editor.GetUsers(v).Any())];
         IEnumerable<string> users = open.Select(v => $"{v.Record.Name} on {CatalogView.FormatUsers([.. editor.GetUsers(v)])}");
         VolumeRefusedException.ThrowIf(
@@ -123,7 +129,7 @@ internal static class VolumeTrashHandler
         VolumeRefusedException.ThrowIf(
             catalog.Volumes.IsEmpty || command.Confirm || command.Force ? null
                 : $"pool '{pool.Name}' contains {catalog.Names.Count} volume(s), plus {catalog.Trash.Count} in the trash; "
-                    + "use --yes-i-really-mean-it to delete them permanently",
+                    + "use --yes-i-really-mean-it to delete them and all other objects permanently",
             ErrorCode.ConfirmationRequired);
         editor.EditCatalog(c => c.WithoutPool(pool.Id));
         return "";
@@ -134,9 +140,10 @@ internal static class VolumeTrashHandler
         PoolCatalog pool = editor.GetPool(target.Pool);
         editor.Require(needed, target.Pool, null, action);
         string wanted = target.Id.Length > 0 ? target.Id : target.Name;
-        CatalogVolume[] found = pool.Volumes.GetValueOrDefault(wanted) is { Record.Trash: not null } byId
-            ? [byId]
-            : [.. pool.Trash.Select(t => pool.Volumes[t.Id]).Where(v => v.Record.Name == wanted)];
+
+        // A name may look like an ID. If it is another volume's, preferring either could purge the wrong one.
+        CatalogVolume[] found =
+            [.. pool.Trash.Select(t => pool.Volumes[t.Id]).Where(v => v.Record.Id == wanted || v.Record.Name == target.Name)];
         return found switch
         {
             [var one] => one,
@@ -144,7 +151,7 @@ internal static class VolumeTrashHandler
                 ErrorCode.VolumeNotFound, $"volume '{wanted}' is not in the trash of pool '{editor.GetPoolName(target.Pool)}'"),
             _ => throw new VolumeRefusedException(
                 ErrorCode.InvalidArgument,
-                $"several volumes in the trash are named '{wanted}'; "
+                $"several volumes in the trash have the name or ID '{wanted}'; "
                     + $"specify one by its ID ({CatalogView.FormatList(found.Select(static v => v.Record.Id), found.Length)})"),
         };
     }
