@@ -79,7 +79,7 @@ public sealed partial class Volume
 
     /// <summary>Gives access to a volume's own objects without a handle, for statistics that need not be exact.</summary>
     internal static Volume CreateUnregistered(VolumePool pool, VolumeRecord record, ulong snapshot) =>
-        new(pool.Catalog, pool.Context, record, snapshot, [], new RetryPolicy(pool.Catalog.Time), VolumeMode.WithoutParent);
+        new(pool.Catalog, pool.Context, record, snapshot, [], new(pool.Catalog.Time, new(pool.Catalog.Time)), VolumeMode.WithoutParent);
 
     /// <summary>Gives access to one of this volume's snapshots, for as long as this volume is open. The result needs no disposal.</summary>
     internal Volume AtSnapshot(long id) => new(_catalog, _pool, _record, (ulong)id, _ancestors, new(_catalog.Time, _retryPolicy));

@@ -41,9 +41,9 @@ internal sealed class ExportFileStream : Stream
     /// <exception cref="AdminException">The path is a directory, or a block device that is too small.</exception>
     public static ExportFileStream Open(string path, long size)
     {
-        if (path.Length == 0 || Directory.Exists(path))
+        if (path.Length == 0 || Path.EndsInDirectorySeparator(path) || Directory.Exists(path))
         {
-            throw new AdminException(ErrorCode.InvalidArgument, $"'{path}' is a directory; specify the name of a file");
+            throw new AdminException(ErrorCode.InvalidArgument, $"'{path}' names a directory; specify the name of a file");
         }
 
         FileModeInfo? existing = FileModeInfo.FromPath(path);
