@@ -125,7 +125,7 @@ stop_for_removal() {
     attached=$(grep -hs '^cairn ' /sys/block/nbd*/backend | cut -d ' ' -f 2 | xargs) || true
     [ -z "$attached" ] ||
         fail "cannot remove Cairn: volumes are attached to this host ($attached); unmount them and run 'cairn volume detach'"
-    [ -z "$(ss -xH src /run/cairn/nbd.sock)" ] ||
-        fail "cannot remove Cairn: clients are connected to /run/cairn/nbd.sock; stop the virtual machines that use volumes"
+    ! systemctl is-active --quiet cairn-nbd ||
+        fail "cannot remove Cairn: cairn-nbd is running; stop the virtual machines that use volumes, and run 'systemctl stop cairn-nbd'"
     systemctl stop 'cairn-*.service' 'cairn-*.socket'
 }

@@ -2,6 +2,7 @@ using Cairn.Admin.Auth;
 using Cairn.Admin.Connection;
 using Cairn.Admin.Monitors;
 using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
@@ -34,6 +35,7 @@ internal static class HostEnrollment
         if (options.Monitor)
         {
             QuorumStatus quorum = QuorumStatus.From(await monitors.GetMonStatAsync(cancellationToken));
+            ThrowIfMonitorHasOtherName(map, host);
             if (quorum.Monitors.Any(m => m.Name == host && m is { InQuorum: true, Joining: false }))
             {
                 monitors.Notify($"mon.{host} is already in the quorum, and keeps its key");
@@ -77,6 +79,21 @@ internal static class HostEnrollment
                 ? new() { AuthCaps = new() { Entity = entity, Caps = caps } }
                 : new() { AuthAdd = new() { Entity = entity, Caps = caps } },
             cancellationToken);
+    }
+
+    /// <summary>In clusters from earlier releases, monitors are not named after their hosts.</summary>
+    private static void ThrowIfMonitorHasOtherName(OsdMap map, string host)
+    {
+        static string? GetHost(string address) => HostPort.TryParse(address, out HostPort parsed) ? parsed.Host : null;
+        HashSet<string?> own =
+            [.. map.GetOsdIds().Where(o => map.GetHostName(o.Value) == host).Select(o => GetHost(map.GetOsd(o)!.AdminAddress))];
+        if (map.Monitors.FindMember(host) is null
+            && map.Monitors.Members.Where(m => own.Contains(GetHost(m.Address))).ToArray() is [var old])
+        {
+            throw new AdminException(
+                ErrorCode.AlreadyExists,
+                $"{host} already has the monitor mon.{old.Name}; if that was lost, run 'cairn mon rm {old.Name}' and repeat this command");
+        }
     }
 
     private static EntityName GetClient(string host) =>

@@ -29,7 +29,9 @@ internal static class DiskCommands
         Command list = new("disks", "List the disks on this host and their contents.") { conf, free, encoded };
         list.SetAction((parsed, _) => guard(() =>
         {
-            Guid fsid = KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid;
+            // Administrators list the disks before the host belongs to a cluster.
+            bool hasCluster = parsed.GetResult(conf) is { Implicit: false } || File.Exists(parsed.GetValue(conf));
+            Guid fsid = hasCluster ? KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid : Guid.Empty;
             List<ListDisksReply.Types.Disk> disks = DiskInventory.CreateForLocalHost(fsid).List();
             if (parsed.GetValue(encoded))
             {
