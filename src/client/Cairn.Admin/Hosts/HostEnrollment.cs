@@ -88,7 +88,8 @@ internal static class HostEnrollment
         HashSet<string?> own =
             [.. map.GetOsdIds().Where(o => map.GetHostName(o.Value) == host).Select(o => GetHost(map.GetOsd(o)!.AdminAddress))];
         if (map.Monitors.FindMember(host) is null
-            && map.Monitors.Members.Where(m => own.Contains(GetHost(m.Address))).ToArray() is [var old])
+            && map.Monitors.Members.Where(m => own.Contains(GetHost(m.Address))).ToArray() is [var old]
+            && !map.GetOsdIds().Any(o => map.GetHostName(o.Value) == old.Name))
         {
             throw new AdminException(
                 ErrorCode.AlreadyExists,
