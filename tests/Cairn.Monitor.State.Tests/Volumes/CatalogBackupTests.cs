@@ -109,6 +109,7 @@ public sealed class CatalogBackupTests
         Ok(_world.Remove("db"));
         Ok(_world.Remove(id));
         ResultAssert.Is(ErrorCode.InvalidArgument, _world.Run(id, new() { Purge = new VolumePurge() }), "several");
+        Ok(_world.Run(new() { Volumes = { new VolumeTarget { Pool = Vms, Id = id, Name = id } }, Purge = new VolumePurge() }));
     }
 
     [Fact]

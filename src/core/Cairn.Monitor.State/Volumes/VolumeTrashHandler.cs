@@ -142,8 +142,8 @@ internal static class VolumeTrashHandler
         string wanted = target.Id.Length > 0 ? target.Id : target.Name;
 
         // A name may look like an ID. If it is another volume's, preferring either could purge the wrong one.
-        CatalogVolume[] found =
-            [.. pool.Trash.Select(t => pool.Volumes[t.Id]).Where(v => v.Record.Id == wanted || v.Record.Name == target.Name)];
+        bool Matches(CatalogVolume volume) => volume.Record.Id == wanted || (target.Id.Length == 0 && volume.Record.Name == wanted);
+        CatalogVolume[] found = [.. pool.Trash.Select(t => pool.Volumes[t.Id]).Where(Matches)];
         return found switch
         {
             [var one] => one,
