@@ -28,9 +28,10 @@ internal static class JoinTokens
     public static string Format(Token token) => Prefix + Base64Url.EncodeToString(token.ToByteArray());
 
     /// <summary>Generates a random join token and registers it with the monitors.</summary>
+    /// <param name="parent">A token without which the new one is invalid.</param>
     public static async Task<Token> CreateAsync(
         MonitorConnection monitors, CertificateRequest request, TimeSpan lifetime, CancellationToken cancellationToken,
-        bool isIssue = false)
+        bool isIssue = false, Token? parent = null)
     {
         CairnConfig config = monitors.Config;
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
@@ -44,6 +45,7 @@ internal static class JoinTokens
                 Entity = $"{request.Entity}",
                 Hosts = { request.Hosts },
                 KeepExisting = request.KeepOld,
+                ParentHash = parent is null ? ByteString.Empty : ByteString.CopyFrom(SHA256.HashData(parent.Claim.Span)),
             },
             DurationMs = (ulong)lifetime.TotalMilliseconds,
             Confirm = request.Confirm,
@@ -96,7 +98,9 @@ internal static class JoinTokens
     {
         string GetPendingPath(ByteString claim) => Path.Combine(directory, $"{GetEntity(claim)}.pending");
         Directory.CreateDirectory(directory);
-        foreach (ByteString claim in GetClaims(token))
+
+        // The claims of a host's daemons are valid only until its own is redeemed.
+        foreach (ByteString claim in token.DaemonClaims.Append(token.Claim))
         {
             // Write the key before redeeming the token. That way an unwritable directory does not use up the token, and the command can
             // be repeated after an interruption: the monitors accept the same claim again for the same key.

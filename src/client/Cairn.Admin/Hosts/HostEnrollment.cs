@@ -46,13 +46,16 @@ internal static class HostEnrollment
             }
         }
 
+        ThrowIfClientHasOtherUse(map, client);
         await GrantAsync(monitors, host, options.Pools, ["profile osd-host"], cancellationToken);
-        Task<Token> CreateAsync(EntityName entity) =>
-            JoinTokens.CreateAsync(monitors, new CertificateRequest(entity, [], Confirm: true), options.Lifetime, cancellationToken);
-        Token token = await CreateAsync(client);
+
+        // An OSD that is up again when the token is redeemed has not lost its key.
+        Task<Token> CreateAsync(EntityName entity, Token? parent) => JoinTokens.CreateAsync(
+            monitors, new CertificateRequest(entity, [], Confirm: !entity.IsOsd), options.Lifetime, cancellationToken, parent: parent);
+        Token token = await CreateAsync(client, parent: null);
         foreach (EntityName daemon in daemons)
         {
-            Token next = await CreateAsync(daemon);
+            Token next = await CreateAsync(daemon, token);
             token.DaemonClaims.Add(next.Claim);
             token.Epoch = next.Epoch;
         }
@@ -79,6 +82,21 @@ internal static class HostEnrollment
                 ? new() { AuthCaps = new() { Entity = entity, Caps = caps } }
                 : new() { AuthAdd = new() { Entity = entity, Caps = caps } },
             cancellationToken);
+    }
+
+    /// <summary>The token would give the host this client's capabilities, and revoke its keys.</summary>
+    private static void ThrowIfClientHasOtherUse(OsdMap map, EntityName client)
+    {
+        ClientCaps caps = ClientCaps.Get(map, $"{client}");
+        if (!MonCaps.Parse(caps.Mon).Has(Role.OsdHost)
+            && $"{caps.Mon},{caps.Osd}".Split([',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
+                .Any(static grant => !grant.StartsWith("profile volumes ", StringComparison.Ordinal)))
+        {
+            throw new AdminException(
+                ErrorCode.AlreadyExists,
+                $"{client} already exists, and is not a host's client (see 'cairn auth get {client}'); "
+                + "if it is meant to be, add the mon capability 'profile osd-host' to it first");
+        }
     }
 
     /// <summary>In clusters from earlier releases, monitors are not named after their hosts.</summary>

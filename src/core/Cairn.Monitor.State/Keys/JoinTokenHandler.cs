@@ -20,7 +20,7 @@ internal static class JoinTokenHandler
 
     public static ChangeResult Create(Draft draft, AuthCreateToken command)
     {
-        if (command.Token is not { TokenHash.Length: HashBytes } requested)
+        if (command.Token is not { TokenHash.Length: HashBytes, ParentHash.Length: 0 or HashBytes } requested)
         {
             return ChangeResult.Invalid($"the join token hash must be {HashBytes} bytes long");
         }
@@ -64,6 +64,11 @@ internal static class JoinTokenHandler
             CreatedBy = requested.CreatedBy,
             UntilMs = draft.ClockMs + (long)command.DurationMs,
         };
+        if (draft.FeatureLevel >= FeatureGates.Administration)
+        {
+            (token.ParentHash, token.Confirmed) = (requested.ParentHash, command.Confirm);
+        }
+
         draft.Map =
             draft.Map with { Revocations = draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.Add(token) } };
         return ChangeResult.Ok($"created a join token for {requested.Entity}");
@@ -73,11 +78,19 @@ internal static class JoinTokenHandler
     {
         JoinTokenEntry? found = draft.Map.Revocations.JoinTokens.FirstOrDefault(i =>
             i.TokenHash == command.TokenHash && i.Entity == command.Entity && i.Hosts.Equals(command.Hosts) && i.UntilMs > draft.ClockMs);
-        if (found is null || !IsCreatorAuthorized(draft.Map, found))
+        if (found is null || !IsCreatorAuthorized(draft.Map, found) || IsOrphan(draft.Map, found))
         {
             return ChangeResult.NotFound(
                 ErrorCode.TokenInvalid,
                 "the join token is unknown, has already been used, has expired, or was revoked; create a new one with 'cairn auth token'");
+        }
+
+        // The entity may have entered service since the token was created.
+        if (draft.FeatureLevel >= FeatureGates.Administration && !found.KeepExisting
+            && KeyRevocationHandler.ValidateRevocation(draft, found.Entity, found.Confirmed) is { Code: ErrorCode.ConfirmationRequired })
+        {
+            return ChangeResult.Refused(
+                ErrorCode.InUse, $"{found.Entity} is in use by now, and this token would revoke its certificate; create a new token");
         }
 
         if (CertificateHandler.CheckRoom(draft, found.Entity, found.KeepExisting) is { } refusal)
@@ -97,15 +110,16 @@ internal static class JoinTokenHandler
     /// <summary>Removes expired tokens. They are rejected after their expiry anyway, so no log entry is proposed just for this.</summary>
     public static void RemoveExpired(Draft draft)
     {
-        if (draft.Map.Revocations.JoinTokens.Any(i => i.UntilMs <= draft.ClockMs))
+        RevocationList list = draft.Map.Revocations;
+        bool IsDead(JoinTokenEntry token) => token.UntilMs <= draft.ClockMs || IsOrphan(draft.Map, token);
+        if (list.JoinTokens.Any(IsDead))
         {
-            draft.Map = draft.Map with
-            {
-                Revocations =
-                    draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.RemoveAll(i => i.UntilMs <= draft.ClockMs) },
-            };
+            draft.Map = draft.Map with { Revocations = list with { JoinTokens = list.JoinTokens.RemoveAll(IsDead) } };
         }
     }
+
+    private static bool IsOrphan(OsdMap map, JoinTokenEntry token) =>
+        !token.ParentHash.IsEmpty && !map.Revocations.JoinTokens.Any(parent => parent.TokenHash == token.ParentHash);
 
     /// <summary>
     /// Whether the client that created the token would still be allowed to create it. A host's token for a new OSD becomes invalid once
