@@ -103,6 +103,7 @@ public sealed class VolumeCommandLineTests(VolumeCluster volumes) : IClassFixtur
         await Cluster.CairnAsync("pool", "rm", "empty", "empty");
         await Cluster.CreatePoolAsync("used", pgs: 1);
         await Cluster.CairnAsync("put", "-p", "used", Cluster.ConfPath, "object");
+        ErrorAssert.Printed(ErrorCode.ConfirmationRequired, (await Cluster.TryCairnAsync("pool", "rm", "used", "used")).Error, "object");
         await Hang.UntilAsync(
             () => Cluster.CairnAsync("pg", "dump", "-p", "used", "-f", "json"),
             static pgs => pgs.Contains("\"objects\":1", StringComparison.Ordinal));

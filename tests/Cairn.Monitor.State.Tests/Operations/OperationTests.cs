@@ -42,6 +42,29 @@ public sealed class OperationTests
         Assert.Null(cluster.World.Map.Crush.Tree.FindBucket("host0"));
     }
 
+    [Fact]
+    public void PGs_are_not_moved_back_to_OSDs_that_are_all_down()
+    {
+        OperationWorld cluster = new(6);
+        cluster.Submit(new Command { OperationStart = new() { Kind = Drain, Osds = { 3, 4, 5 } } });
+        cluster.Settle();
+        Array.ForEach([3, 4, 5], osd => cluster.World.MarkDown(osd));
+        ResultAssert.Is(ErrorCode.PlacementImpossible, cluster.Submit(new Command { OperationCancel = new() { Id = 1 } })[0], "down");
+
+        cluster.Submit(new Command { OsdOut = new() { Osds = { 3, 4, 5 } } });
+        Assert.Null(cluster.Submit(new Command { OperationCancel = new() { Id = 1 } })[0].Code);
+        ResultAssert.Is(ErrorCode.PlacementImpossible, cluster.Submit(new Command { OsdIn = new() { Osds = { 3, 4, 5 } } })[0], "down");
+    }
+
+    [Fact]
+    public void Statistics_alone_do_not_show_that_a_pool_is_empty()
+    {
+        OperationWorld cluster = new(3);
+        PoolRemove remove = new() { Name = "p", ConfirmName = "p" };
+        ResultAssert.Is(ErrorCode.ConfirmationRequired, cluster.Submit(new Command { PoolRemove = remove })[0]);
+        Assert.Null(cluster.Submit(new Command { PoolRemove = new(remove) { ListedEmpty = true } })[0].Code);
+    }
+
     [Theory]
     [InlineData(Drain)]
     [InlineData(Retire)]

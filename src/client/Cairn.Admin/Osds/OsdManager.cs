@@ -69,8 +69,8 @@ public sealed class OsdManager
         ApplyAsync(names, osds => new() { OsdOut = new() { Osds = { osds }, Force = force } }, cancellationToken);
 
     /// <summary>Marks OSDs in, so that PGs are mapped to them again.</summary>
-    public Task<CommandOutcome> MarkInAsync(IEnumerable<string> names, CancellationToken cancellationToken = default) =>
-        ApplyAsync(names, static osds => new() { OsdIn = new() { Osds = { osds } } }, cancellationToken);
+    public Task<CommandOutcome> MarkInAsync(IEnumerable<string> names, bool force = false, CancellationToken cancellationToken = default) =>
+        ApplyAsync(names, osds => new() { OsdIn = new() { Osds = { osds }, Force = force } }, cancellationToken);
 
     /// <summary>Marks OSDs down. An OSD that is still running is marked up again automatically.</summary>
     public Task<CommandOutcome> MarkDownAsync(IEnumerable<string> names, bool force = false, CancellationToken cancellationToken =

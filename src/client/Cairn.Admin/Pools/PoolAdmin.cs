@@ -1,13 +1,18 @@
 using System.Text.Json.Serialization;
 using Cairn.Admin.Connection;
+using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Volumes;
+using Cairn.Messaging;
 
 namespace Cairn.Admin.Pools;
 
 /// <summary>Manages pools.</summary>
 public sealed class PoolAdmin
 {
+    private static readonly TimeSpan ListTimeout = TimeSpan.FromSeconds(20);
+
     private readonly MonitorConnection _monitors;
 
     internal PoolAdmin(MonitorConnection monitors) => _monitors = monitors;
@@ -42,10 +47,13 @@ public sealed class PoolAdmin
     /// <param name="confirmName">The name again, as the user typed it.</param>
     /// <param name="confirm">Whether to proceed even if the pool is not empty.</param>
     /// <param name="force">Whether to proceed even if volumes are open.</param>
-    public Task<CommandOutcome> RemoveAsync(
-        string name, string confirmName, bool confirm = false, bool force = false, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(
-            new() { PoolRemove = new() { Name = name, ConfirmName = confirmName, Confirm = confirm, Force = force } }, cancellationToken);
+    public async Task<CommandOutcome> RemoveAsync(
+        string name, string confirmName, bool confirm = false, bool force = false, CancellationToken cancellationToken = default)
+    {
+        PoolRemove remove = new() { Name = name, ConfirmName = confirmName, Confirm = confirm, Force = force };
+        remove.ListedEmpty = !confirm && !force && await IsEmptyAsync(name, cancellationToken);
+        return await _monitors.ApplyAsync(new() { PoolRemove = remove }, cancellationToken);
+    }
 
     /// <summary>Renames a pool.</summary>
     public Task<CommandOutcome> RenameAsync(string name, string newName, CancellationToken cancellationToken = default) =>
@@ -86,6 +94,25 @@ public sealed class PoolAdmin
         .. (await _monitors.CallAsync(static (m, call) => m.AutoscaleStatusAsync(new(), call), cancellationToken)).Pools.Select(
             static p => new AutoscalePlan(p.Name, p.Enabled, p.Bytes, p.PgNum, p.TargetPgNum, p.Reason, p.NextPgNum, p.WaitReason)),
     ];
+
+    /// <returns>False if the pool has an object, or cannot be listed.</returns>
+    private async Task<bool> IsEmptyAsync(string name, CancellationToken cancellationToken)
+    {
+        using TimeoutSource limit = new(ListTimeout, _monitors.Time, cancellationToken);
+        try
+        {
+            CairnClient client = await _monitors.GetClientAsync(limit.Token);
+            PoolContext pool = await client.OpenPoolAsync(name, limit.Token);
+            bool hasDirectory = client.Map.FindPool(name)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true;
+            return await pool.ListAllObjectsAsync(limit.Token)
+                .AllAsync(o => hasDirectory && o is { Namespace: "", Name: VolumeDirectory.ObjectName }, limit.Token);
+        }
+        catch (Exception e) when (e is CairnException or AdminException or OperationCanceledException)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            return false;
+        }
+    }
 }
 
 /// <summary>How a new pool stores its objects. A null value selects the cluster's default.</summary>

@@ -57,7 +57,7 @@ internal static class OperationCommands
             Id, Timeout, (cli, id, timeout) => RunAsync(cli, cli.Admin.Operations.GetAsync(id, cli.Token), timeout)),
         Define(
             "cancel", "Cancel an operation, or undo a completed drain, and restore the weights of its OSDs.",
-            Id, Force("Proceed even if its OSDs have been asked to stop and may still do so."),
+            Id, Force("Proceed even if its OSDs have been asked to stop, or are down and would leave a PG without an OSD."),
             (cli, id, force) => cli.ShowAsync(cli.Admin.Operations.CancelAsync(id, force, cli.Token))));
 
     public static async Task RunAsync(Invocation cli, Task<OperationInfo> start, TimeSpan? timeout) => await cli.ShowAsync(

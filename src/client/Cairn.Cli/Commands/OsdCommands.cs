@@ -57,7 +57,7 @@ internal static class OsdCommands
             OsdSelection, BelowMinSize, (cli, osds, force) => cli.ShowAsync(cli.Admin.Osds.MarkOutAsync(osds, force, cli.Token))),
         Define(
             "in", "Mark OSDs in, so that PGs are mapped to them again.",
-            OsdSelection, (cli, osds) => cli.ShowAsync(cli.Admin.Osds.MarkInAsync(osds, cli.Token))),
+            OsdSelection, BelowMinSize, (cli, osds, force) => cli.ShowAsync(cli.Admin.Osds.MarkInAsync(osds, force, cli.Token))),
         Define(
             "down", "Mark OSDs down. An OSD that is still running is marked up again automatically.",
             OsdSelection, BelowMinSize, (cli, osds, force) => cli.ShowAsync(cli.Admin.Osds.MarkDownAsync(osds, force, cli.Token))),

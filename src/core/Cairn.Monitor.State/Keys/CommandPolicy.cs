@@ -17,7 +17,7 @@ public static class CommandPolicy
     /// <summary>The options that an operator can change. They affect the pace of background work, but not whether data is safe.</summary>
     private static readonly ImmutableArray<string> OperatorOptions =
     [
-        "balancer_interval", "balancer_mode", "crush_location", "log_level", "osd_max_backfills", "osd_recovery_latency_target",
+        "balancer_interval", "balancer_mode", "log_level", "osd_max_backfills", "osd_recovery_latency_target",
         "osd_recovery_max_active", "osd_scrub_begin_hour", "osd_scrub_begin_week_day", "osd_scrub_end_hour", "osd_scrub_end_week_day",
         "target_max_misplaced_ratio", "upmap_max_deviation",
     ];
@@ -79,7 +79,7 @@ public static class CommandPolicy
 
     private static bool OverridesSafetyCheck(Command command) => command
         is { OsdDestroy.Confirm: true } or { OsdRemove.Confirm: true } or { OsdMaintenance.Force: true }
-        or { OsdOut.Force: true } or { OsdDown.Force: true } or { OsdReweight.Force: true }
+        or { OsdIn.Force: true } or { OsdOut.Force: true } or { OsdDown.Force: true } or { OsdReweight.Force: true }
         or { OperationStart.Force: true } or { OperationStart.SkipDrain: true } or { OperationCancel.Force: true }
         or { CrushAdd.Force: true } or { CrushCreateOrMove.Force: true } or { CrushMove.Force: true } or { CrushLink.Force: true }
         or { CrushRemove.Force: true } or { CrushReweight.Force: true } or { CrushReweightSubtree.Force: true }

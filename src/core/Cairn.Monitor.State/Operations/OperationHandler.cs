@@ -98,6 +98,7 @@ internal static class OperationHandler
             : null;
         results.AddRange(item is null ? [] : [TryRemoveItem(draft, item)]);
         End(draft, operation, OperationPhase.Completed, ClusterLogRecorder.Truncate(string.Join("; ", results)));
+        ClusterLogRecorder.RecordCompletion(draft, operation, osds);
         return ChangeResult.Ok();
     }
 

@@ -26,6 +26,10 @@ internal static class ClusterLogRecorder
         string created = change.Command.OsdCreate is not null && draft.FeatureLevel >= FeatureGates.Administration
             ? $" (osd.{result.Osd})"
             : "";
+
+        // Capabilities have a limit of their own, and their end must not be hidden.
+        bool isGrant = draft.FeatureLevel >= FeatureGates.Administration
+            && change.Command is { AuthAdd: not null } or { AuthCaps: not null };
         Add(draft, new ClusterRecord
         {
             Command = new CommandRecord
@@ -33,7 +37,7 @@ internal static class ClusterLogRecorder
                 Entity = Truncate(sender.Entity),
                 Via = Truncate(sender.Via),
                 Address = Truncate(sender.Address),
-                CommandLine = Truncate(sender.CommandLine + created),
+                CommandLine = isGrant ? sender.CommandLine : Truncate(sender.CommandLine + created),
                 Epoch = result.Epoch,
                 Action = (uint)change.Command.ActionCase,
             },
@@ -55,6 +59,22 @@ internal static class ClusterLogRecorder
                 CommandLine = Truncate($"volume snapshot create {path}@{created}{expired}"),
                 Epoch = draft.NextEpoch.Value,
                 Action = (uint)Command.ActionOneofCase.SnapshotCreate,
+            },
+        });
+    }
+
+    /// <summary>Logs the last step of an operation, which may destroy OSDs long after its command.</summary>
+    public static void RecordCompletion(Draft draft, OperationRecord operation, IEnumerable<OsdId> osds)
+    {
+        string effect = operation.Kind switch { OperationKind.Drain => "drained", OperationKind.Replace => "destroyed", _ => "removed" };
+        Add(draft, new ClusterRecord
+        {
+            Command = new CommandRecord
+            {
+                Entity = Truncate(operation.Owner),
+                CommandLine = Truncate($"operation {operation.Id} completed: {effect} {string.Join(' ', osds)} {operation.Host}".TrimEnd()),
+                Epoch = draft.NextEpoch.Value,
+                Action = (uint)Command.ActionOneofCase.OperationStart,
             },
         });
     }

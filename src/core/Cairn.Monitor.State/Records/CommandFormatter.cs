@@ -22,12 +22,12 @@ public static class CommandFormatter
 
     private static string FormatUntruncated(Command command, OsdMap? map) => command.ActionCase switch
     {
-        Action.OsdCreate => $"osd new{(command.OsdCreate.HasId ? $" --id {command.OsdCreate.Id}" : "")}",
+        Action.OsdCreate => $"osd new{(command.OsdCreate.HasId ? $" --osd-id {command.OsdCreate.Id}" : "")}",
         Action.OsdDestroy => $"osd destroy {command.OsdDestroy.Osd}{FormatConfirmFlag(command.OsdDestroy.Confirm)}",
         Action.OsdRemove => $"osd rm {command.OsdRemove.Osd}{FormatConfirmFlag(command.OsdRemove.Confirm)}",
         Action.OsdLost => $"osd lost {command.OsdLost.Osd}{FormatConfirmFlag(command.OsdLost.Confirm)}",
-        Action.OsdIn => $"osd in {FormatList(command.OsdIn.Osds)}",
-        Action.OsdOut => $"osd out {FormatList(command.OsdOut.Osds)}",
+        Action.OsdIn => $"osd in {FormatList(command.OsdIn.Osds)}{FormatForceFlag(command.OsdIn.Force)}",
+        Action.OsdOut => $"osd out {FormatList(command.OsdOut.Osds)}{FormatForceFlag(command.OsdOut.Force)}",
         Action.OsdDown => $"osd down {FormatList(command.OsdDown.Osds)}",
         Action.OsdReweight => $"osd reweight {command.OsdReweight.Osd} {FormatNumber(command.OsdReweight.Weight)}",
         Action.OsdPrimaryAffinity =>
@@ -43,7 +43,8 @@ public static class CommandFormatter
 
         Action.PoolCreate when command.PoolCreate is { Autoscale: true } pool => $"pool create {pool.Name} --size {pool.Size}",
         Action.PoolCreate => $"pool create {command.PoolCreate.Name} --size {command.PoolCreate.Size} --pg-num {command.PoolCreate.PgNum}",
-        Action.PoolRemove => $"pool rm {command.PoolRemove.Name} {command.PoolRemove.ConfirmName}",
+        Action.PoolRemove => $"pool rm {command.PoolRemove.Name} {command.PoolRemove.ConfirmName}"
+            + FormatConfirmFlag(command.PoolRemove.Confirm) + FormatForceFlag(command.PoolRemove.Force),
         Action.PoolRename => $"pool rename {command.PoolRename.Name} {command.PoolRename.NewName}",
         Action.PoolSet when command.PoolSet is { AutoscalerReason.Length: > 0 } step =>
             $"pool set {step.Pool} {step.Variable} {step.Value} (autoscaler: {step.AutoscalerReason})",
@@ -141,7 +142,7 @@ public static class CommandFormatter
     private static string FormatConfirmFlag(bool isConfirmed) => isConfirmed ? " --yes-i-really-mean-it" : "";
 
     private static string FormatDuration(ulong durationMs) =>
-        durationMs == 0 ? "" : string.Create(CultureInfo.InvariantCulture, $" --for {durationMs / 1000.0}s");
+        durationMs == 0 ? "" : string.Create(CultureInfo.InvariantCulture, $" --ttl {durationMs / 1000.0}s");
 
     /// <summary>Returns " --force" if the command was forced.</summary>
     internal static string FormatForceFlag(bool isForced) => isForced ? " --force" : "";

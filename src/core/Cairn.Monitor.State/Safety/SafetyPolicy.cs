@@ -22,6 +22,7 @@ public static class SafetyPolicy
     public static bool? IsForced(Command c) => c.ActionCase switch
     {
         Action.OsdOut => c.OsdOut.Force,
+        Action.OsdIn => c.OsdIn.Force,
         Action.OsdDown => c.OsdDown.Force,
         Action.OsdReweight => c.OsdReweight.Force,
         Action.OsdDestroy => c.OsdDestroy.Confirm,
@@ -29,7 +30,7 @@ public static class SafetyPolicy
         Action.OsdLost or Action.AuthRevoke => true, // These affect OSDs only if they are confirmed.
         Action.OsdMaintenance when c.OsdMaintenance.Maintenance => c.OsdMaintenance.Force,
         Action.OperationStart => false,
-        Action.OperationCancel => true,
+        Action.OperationCancel => c.OperationCancel.Force,
         Action.MonRemove => false,
         Action.PoolRemove => c.PoolRemove.Confirm || c.PoolRemove.Force,
         Action.PoolSet when c.PoolSet.Variable is "size" or "min_size" or "crush_rule" => c.PoolSet.Force,
@@ -142,6 +143,8 @@ public static class SafetyPolicy
                     + FormatStopping(before, inMaintenance, leaving))
                 : placed < min && placed - min < placedBefore(view.Pg).Length - minBefore
                 ? (ErrorCode.PlacementImpossible, $"would be mapped to only {placed} OSD(s)")
+                : view.Mapping.ActingPrimary.IsValid && !after.MapPg(view.Pg).ActingPrimary.IsValid
+                ? (ErrorCode.PlacementImpossible, "would be mapped only to OSDs that are down")
                 : (default, null);
             if (problem is not null)
             {
@@ -209,9 +212,10 @@ public static class SafetyPolicy
 
         long objects = seen.Pgs.Where(v => v.Pg.Pool == pool.Id).Sum(static v => (long)(v.Stat?.Objects ?? 0))
             - (pool.Flags.HasFlag(PoolFlags.VolumeCatalog) ? 1 : 0); // The empty volume directory.
-        return objects <= 0 ? null : ChangeResult.Refused(
+        return objects <= 0 && command.ListedEmpty ? null : ChangeResult.Refused(
             ErrorCode.ConfirmationRequired,
-            $"pool '{pool.Name}' contains {objects} object(s); use --yes-i-really-mean-it to delete them permanently");
+            $"pool '{pool.Name}' {(objects > 0 ? $"contains {objects} object(s)" : "may contain objects")}; "
+                + "use --yes-i-really-mean-it to delete them permanently");
     }
 
     private static string FormatStopping(OsdMap map, OsdId[] inMaintenance, OsdId[] leaving) =>
