@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Maps.Monitors;
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Rescue;
 using Cairn.Monitor.State.Volumes;
 using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
@@ -89,6 +90,52 @@ public sealed class CatalogBackupTests
         Ok(_world.Clone("gold/base", "s", "web"));
         Unload(loading);
         ResultAssert.Is(expected, _world.RemovePool("gold", force: true));
+    }
+
+    [Fact]
+    public void A_pool_that_is_loading_after_a_rebuild_is_not_treated_as_a_pool_of_an_older_release()
+    {
+        Ok(_world.Create("v"));
+        Ok(_world.Schedule("v", "10s=1"));
+        (VolumeKey key, ulong opened) = (_world["v"].Key, Ok(_world.Open("v")).OpenedVersion);
+        Recover(MonitorState.Empty);
+
+        Assert.Empty(SnapshotScheduleEvaluator.FindDueSchedules(_world.World.Map, _world.Catalog, _world.World.NowMs + 86_400_000));
+        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Acquire(key, Caller.Admin, opened));
+        ResultAssert.Is(
+            ErrorCode.UpgradeRequired,
+            _world.World.Command(new() { NamespaceTrash = new() { Pool = Vms, Namespace = key.Namespace.Name } }));
+    }
+
+    [Fact]
+    public void A_clone_is_not_opened_with_the_record_that_its_parent_had_in_a_backup()
+    {
+        Ok(_world.Create("gold/base"));
+        Ok(_world.Snapshot("gold/base", "s"));
+        Ok(_world.Clone("gold/base", "s", "web"));
+        _world.World.State = _world.World.State with { Volumes = _world.Catalog.WithPool(Gold, static p => p with { IsLoaded = false }) };
+        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Open("web"));
+    }
+
+    [Fact]
+    public void A_parent_that_is_back_in_the_trash_after_a_rebuild_is_not_purged()
+    {
+        Ok(_world.Create("gold/base"));
+        Ok(_world.Snapshot("gold/base", "s"));
+        Ok(_world.Remove("gold/base"));
+        Dictionary<string, byte[]> outdated = _world.Save(Gold);
+        Ok(_world.Run("gold/base", new() { Undelete = new VolumeUndelete() }));
+        Ok(_world.Clone("gold/base", "s", "web"));
+        Dictionary<string, byte[]> current = _world.Save(Vms);
+        Recover(MonitorState.Empty);
+        _world.Load(current, outdated);
+
+        ResultAssert.Is(ErrorCode.VolumeHasClones, _world.Run("gold/base", new() { Purge = new VolumePurge() }));
+        CatalogVolume parent = _world.Catalog.Pools[Gold].Volumes.Values.Single();
+        VolumeRecord expired = new(parent.Record) { Trash = new VolumeTrashInfo() };
+        _world.World.State = _world.World.State with { Volumes = _world.Catalog.With(parent with { Record = expired }) };
+        Ok(_world.Create("other"));
+        Ok(_world.Open("web"));
     }
 
     [Fact]

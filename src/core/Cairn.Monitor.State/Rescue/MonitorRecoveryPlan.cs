@@ -102,7 +102,7 @@ public sealed class MonitorRecoveryPlan
             Osds = Enumerable.Range(0, map.Osds.Length)
                 .Where(i => map.Osds[i] is not null)
                 .ToImmutableSortedDictionary(static i => new OsdId(i), i => BuildOsdRecord(new OsdId(i), map.Osds[i]!, clock)),
-            Volumes = IsDivergent ? Volumes.VolumeCatalog.Empty : _saved.Volumes.Unload(map),
+            Volumes = (IsDivergent ? Volumes.VolumeCatalog.Empty : _saved.Volumes).Unload(map),
             StampUnixMs = map.ModifiedUnixMs,
             ClockMs = clock,
             ActiveFeatureLevel = Math.Max(

@@ -156,13 +156,7 @@ internal sealed class CatalogEditor : CatalogView
             GetPool(pending.Id);
         }
 
-        // Ignore damaged clones, which are unreadable anyway, and clones in a forged parent cycle, which could otherwise never be removed.
-        CatalogVolume[] clones =
-        [
-            .. snapshots.SelectMany(s => Catalog.GetChildren(s.Volume, s.Snapshot)).Where(c => c.Pool != exceptInPool)
-                .Select(c => Catalog.Find(c)!)
-                .Where(c => GetAncestors(c) is { Damage.Length: 0, All: var ancestors } && !ancestors.Exists(a => a.Key == c.Key)),
-        ];
+        CatalogVolume[] clones = [.. snapshots.SelectMany(s => GetClones(s.Volume, s.Snapshot)).Where(c => c.Pool != exceptInPool)];
         if (clones.Length > 0)
         {
             IEnumerable<string> names = clones.Select(c => GetPath(Redact(c))

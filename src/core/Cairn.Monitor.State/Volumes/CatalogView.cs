@@ -118,8 +118,9 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         {
             bool isNeeded = needed == all.Count && SizeHistory.GetAtSnapshot(record, snapshot).ParentSize > 0;
             CatalogVolume? parent = Catalog.Find(new VolumeKey(link.Pool, link.Id));
-            if (Map.Pools.ContainsKey(link.Pool) && Catalog.Pools.GetValueOrDefault(link.Pool)?.IsLoaded != true && parent is null)
+            if (Map.Pools.ContainsKey(link.Pool) && Catalog.Pools.GetValueOrDefault(link.Pool)?.IsLoaded != true)
             {
+                // Any record of the parent comes from a backup, and may have an outdated size.
                 return (all, needed, volume.Record.Damage, isNeeded ? link.Pool : null);
             }
 
@@ -136,6 +137,14 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
         return (all, needed, volume.Record.Damage, null);
     }
+
+    /// <summary>
+    /// Returns the known clones of a snapshot, except for damaged ones, which are unreadable anyway, and those in a forged parent cycle,
+    /// which could otherwise never be removed.
+    /// </summary>
+    public IEnumerable<CatalogVolume> GetClones(VolumeKey volume, ulong snapshot) => Catalog.GetChildren(volume, snapshot)
+        .Select(c => Catalog.Find(c)!)
+        .Where(c => GetAncestors(c) is { Damage.Length: 0, All: var ancestors } && !ancestors.Exists(a => a.Key == c.Key));
 
     /// <summary>Requires that the content can be read, and that the caller has access to it and to every ancestor that it needs.</summary>
     public void RequireReadable(CatalogVolume volume, ulong snapshot, bool isWrite = false)

@@ -74,8 +74,11 @@ public sealed record VolumeCatalog
         Pools.GetValueOrDefault(pool, PoolCatalog.Empty).Volumes.Values.Aggregate(this, static (catalog, v) => catalog.Reindex(v, null))
             with { Pools = Pools.Remove(pool) };
 
-    /// <summary>Marks every pool for comparison with its volume directory, which may be newer than a restored monitor.</summary>
-    internal VolumeCatalog Unload(OsdMap map) => Pools.Keys.Aggregate(this, (catalog, pool) =>
+    /// <summary>
+    /// Marks every pool for comparison with its volume directory, which may be newer than a restored monitor. Each pool that the monitors
+    /// own gets an entry, without which it would be treated as a pool of an older release.
+    /// </summary>
+    internal VolumeCatalog Unload(OsdMap map) => Pools.Keys.Union(map.Pools.Keys).Aggregate(this, (catalog, pool) =>
         map.Pools.GetValueOrDefault(pool)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true
             ? catalog.WithPool(pool, static p => p with { IsLoaded = false, IsMigrating = false })
             : catalog.WithoutPool(pool));

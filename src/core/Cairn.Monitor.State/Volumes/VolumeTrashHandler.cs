@@ -70,6 +70,8 @@ internal static class VolumeTrashHandler
     public static string Purge(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = Find(editor, command.Volumes[0], VolumeAccess.Manage, "purge the trash");
+        editor.RequireNoClones(
+            [.. editor.GetSnapshots(volume).All.Select(s => (volume.Key, s.Id))], $"purge volume '{editor.GetPath(volume)}'");
         editor.Update(volume, static r => r.Trash.PurgeAtMs = 0);
         return $"volume '{editor.GetPath(volume)}' is being purged";
     }
@@ -85,9 +87,10 @@ internal static class VolumeTrashHandler
             }
 
             int purging = draft.Map.Namespaces.Values.Count(n => n.Id.Pool == id && n.Removal is { IsBeingDeleted: true });
-            foreach ((_, string volumeId) in pool.Trash.TakeWhile(t => t.PurgeAtMs <= draft.ClockMs).Take(MaxPurging - purging))
+            CatalogView view = new(draft.Map, draft.Volumes);
+            IEnumerable<CatalogVolume> expired = pool.Trash.TakeWhile(t => t.PurgeAtMs <= draft.ClockMs).Select(t => pool.Volumes[t.Id]);
+            foreach (CatalogVolume volume in expired.Where(v => !MayHaveClones(view, v)).Take(MaxPurging - purging))
             {
-                CatalogVolume volume = pool.Volumes[volumeId];
                 NamespaceId ns = volume.Key.Namespace;
                 NamespaceTrashInfo removal = new(draft.ClockMs, volume.Record.Trash.RemovedUnixMs, volume.Record.Name, []);
                 draft.SetNamespace(new NamespaceState(ns) { Removal = removal with { PurgeStartedIn = draft.NextEpoch } });
@@ -134,6 +137,10 @@ internal static class VolumeTrashHandler
         editor.EditCatalog(c => c.WithoutPool(pool.Id));
         return "";
     });
+
+    /// <summary>Recovered monitors may have missed that a volume was restored from the trash and then cloned.</summary>
+    private static bool MayHaveClones(CatalogView view, CatalogVolume volume) =>
+        view.GetSnapshots(volume).All.Any(s => view.Catalog.GetPendingPools(view.Map).Any() || view.GetClones(volume.Key, s.Id).Any());
 
     private static CatalogVolume Find(CatalogEditor editor, VolumeTarget target, VolumeAccess needed, string action)
     {
