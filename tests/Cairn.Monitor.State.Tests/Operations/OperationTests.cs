@@ -57,6 +57,47 @@ public sealed class OperationTests
     }
 
     [Fact]
+    public void A_drain_does_not_move_PGs_to_OSDs_that_are_all_down()
+    {
+        OperationWorld cluster = new(6);
+        Array.ForEach([3, 4, 5], osd => cluster.World.MarkDown(osd));
+        Command drain = new() { OperationStart = new() { Kind = Drain, Osds = { 0, 1, 2 } } };
+        ResultAssert.Is(ErrorCode.InsufficientCapacity, cluster.Submit(drain)[0], "down");
+    }
+
+    [Fact]
+    public void PGs_are_not_moved_to_hosts_in_maintenance_below_min_size()
+    {
+        OperationWorld cluster = new(5);
+        cluster.Submit(new Command { OsdOut = new() { Osds = { 3, 4 } } });
+        cluster.Settle();
+        Assert.Null(cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 3, 4 }, Maintenance = true } })[0].Code);
+        ResultAssert.Is(ErrorCode.PlacementImpossible, cluster.Submit(new Command { OsdIn = new() { Osds = { 3, 4 } } })[0], "host3");
+    }
+
+    [Fact]
+    public void A_replacement_waits_for_a_host_in_maintenance()
+    {
+        OperationWorld cluster = new(4);
+        cluster.Submit(Start(Replace, 3));
+        cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 3 }, Maintenance = true, Force = true } });
+        cluster.World.MarkDown(3);
+        cluster.Tick();
+        Assert.Equal(OperationPhase.Running, cluster.World.State.Operations.Records[1].Phase);
+    }
+
+    [Fact]
+    public void A_backup_does_not_revive_a_canceled_operation()
+    {
+        OperationWorld cluster = new(4);
+        cluster.Submit(Start(Replace, 3));
+        MonitorState backup = cluster.World.State;
+        cluster.Submit(new Command { OperationCancel = new() { Id = 1 } });
+        Rescue.MonitorRecoveryPlan plan = Rescue.MonitorRecoveryPlan.Create(backup, new("osd.0", [cluster.World.Map]), [])!;
+        Assert.Empty(plan.BuildState(new("a", "10.0.0.1:3300", "10.0.0.1:3301")).Operations.Active);
+    }
+
+    [Fact]
     public void Statistics_alone_do_not_show_that_a_pool_is_empty()
     {
         OperationWorld cluster = new(3);

@@ -34,8 +34,8 @@ public static class OperationPolicy
 
         if (operation.Phase == OperationPhase.Running)
         {
-            // An OSD that fails while it is drained for replacement has nothing more to contribute.
-            bool hasFailed = operation.Kind == OperationKind.Replace && !osds.Any(map.IsUp);
+            // An OSD that fails while it is drained for replacement has nothing more to contribute. One in maintenance will be back.
+            bool hasFailed = operation.Kind == OperationKind.Replace && !osds.Any(o => map.IsUp(o) || state.InMaintenance.Contains(o));
             return StepUnless(hasFailed ? null : CheckDrained(), operation.Kind == OperationKind.Drain ? OperationPhase.Completed
                 : OperationPhase.Stopping);
         }
@@ -93,7 +93,8 @@ public static class OperationPolicy
         }
 
         string? reason = (start.Kind == OperationKind.Drain && start.Force) || osds.Length == 0 ? null
-            : DrainChecker.CheckPlacement(map, draft.Map, start.Kind != OperationKind.Drain) ?? DrainChecker.CheckCapacity(draft.Map, seen);
+            : DrainChecker.CheckPlacement(map, draft.Map, start.Kind != OperationKind.Drain) ?? DrainChecker.CheckCapacity(draft.Map, seen)
+                ?? SafetyPolicy.CheckTargets(state, draft.Map);
         string hint = start.Kind switch
         {
             OperationKind.Drain => "use --force to drain anyway",

@@ -1,9 +1,11 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Maps.History;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.History;
+using Cairn.Monitor.State.Operations;
 
 namespace Cairn.Monitor.State.Rescue;
 
@@ -103,6 +105,7 @@ public sealed class MonitorRecoveryPlan
                 .Where(i => map.Osds[i] is not null)
                 .ToImmutableSortedDictionary(static i => new OsdId(i), i => BuildOsdRecord(new OsdId(i), map.Osds[i]!, clock)),
             Volumes = (IsDivergent ? Volumes.VolumeCatalog.Empty : _saved.Volumes).Unload(map),
+            Operations = _saved.Map?.Version == map.Version ? _saved.Operations : CancelOperations(map),
             StampUnixMs = map.ModifiedUnixMs,
             ClockMs = clock,
             ActiveFeatureLevel = Math.Max(
@@ -117,6 +120,15 @@ public sealed class MonitorRecoveryPlan
     private bool CanHaveSnapshots(OsdMap map) =>
         map.NewestSnapshot > 0
             || (_saved.ActiveFeatureLevel >= FeatureGates.Snapshots && _saved.MinOsdFeatureLevel >= FeatureGates.Snapshots);
+
+    /// <summary>An operation in a backup may have been canceled since, and would go on to destroy an OSD that is in service.</summary>
+    private OperationTable CancelOperations(OsdMap map) =>
+        _saved.Operations.Active.Where(static o => o.Kind != OperationKind.RotateCa).Aggregate(
+            _saved.Operations,
+            (table, operation) => table.With(new OperationRecord(operation)
+            {
+                Phase = OperationPhase.Canceled, EndedUnixMs = Math.Max(1, map.ModifiedUnixMs), Outcome = "the monitors were recovered",
+            }));
 
     private static long GetEarliestExpiry(OsdMap map) =>
         map.Blocklist.Values.Concat(map.Namespaces.Select(static n => n.Value.Removal?.PurgeAtMs ?? long.MaxValue))

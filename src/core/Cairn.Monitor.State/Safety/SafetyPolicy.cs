@@ -33,10 +33,13 @@ public static class SafetyPolicy
         Action.OperationCancel => c.OperationCancel.Force,
         Action.MonRemove => false,
         Action.PoolRemove => c.PoolRemove.Confirm || c.PoolRemove.Force,
-        Action.PoolSet when c.PoolSet.Variable is "size" or "min_size" or "crush_rule" => c.PoolSet.Force,
+        Action.PoolSet when c.PoolSet.Variable is "size" or "min_size" or "crush_rule" or "pg_num" or "pgp_num" => c.PoolSet.Force,
         Action.CrushAdd => c.CrushAdd.Force,
         Action.CrushCreateOrMove => c.CrushCreateOrMove.Force,
         Action.CrushMove => c.CrushMove.Force,
+        Action.CrushLink => c.CrushLink.Force,
+        Action.CrushReweightAll => c.CrushReweightAll.Force,
+        Action.CrushWeightSetRemove => c.CrushWeightSetRemove.Force,
         Action.CrushRemove => c.CrushRemove.Force,
         Action.CrushReweight => c.CrushReweight.Force,
         Action.CrushReweightSubtree => c.CrushReweightSubtree.Force,
@@ -121,6 +124,39 @@ public static class SafetyPolicy
         return pg => [.. recovered.MapPg(pg).Up.Where(static o => o.IsValid)];
     }
 
+    /// <summary>
+    /// Checks the OSDs that PGs would move to. A PG needs one that is up, or no primary can ask for its old replicas. Once it has moved,
+    /// it needs min_size of them that are not about to stop.
+    /// </summary>
+    /// <returns>The problem, or null.</returns>
+    internal static string? CheckTargets(MonitorState state, OsdMap after)
+    {
+        OsdMap before = state.Map!;
+        (OsdId[] inMaintenance, OsdId[] leaving) = ([.. state.InMaintenance], [.. state.Operations.GetStopping(before)]);
+        HashSet<OsdId> stopping = [.. inMaintenance, .. leaving];
+        foreach (PgId pg in after.EnumeratePgs())
+        {
+            OsdId[] targets = [.. after.MapPg(pg).Up.Where(static o => o.IsValid)];
+            (int staying, int min) = (targets.Count(o => !stopping.Contains(o)), after.Pools[pg.Pool].MinSize);
+            if (staying >= min || (staying > 0 && staying == targets.Length))
+            {
+                continue;
+            }
+
+            // A PG that a split creates is compared with one of the existing PGs.
+            PgId old = new(pg.Pool, pg.Seed % before.Pools[pg.Pool].PgNum);
+            if (staying < before.MapPg(old).Up.Count(o => o.IsValid && !stopping.Contains(o)))
+            {
+                return targets.Length == 0
+                    ? $"pg {pg} would be mapped only to OSDs that are down"
+                    : $"pg {pg} would be mapped to only {staying} OSD(s) that keep running, which is below its pool's min_size of {min}"
+                        + FormatStopping(before, inMaintenance, leaving);
+            }
+        }
+
+        return null;
+    }
+
     private static ChangeResult? CheckEffect(MonitorState state, Draft draft, ClusterObservation seen)
     {
         (OsdMap before, OsdMap after) = (state.Map!, draft.Map);
@@ -143,8 +179,6 @@ public static class SafetyPolicy
                     + FormatStopping(before, inMaintenance, leaving))
                 : placed < min && placed - min < placedBefore(view.Pg).Length - minBefore
                 ? (ErrorCode.PlacementImpossible, $"would be mapped to only {placed} OSD(s)")
-                : view.Mapping.ActingPrimary.IsValid && !after.MapPg(view.Pg).ActingPrimary.IsValid
-                ? (ErrorCode.PlacementImpossible, "would be mapped only to OSDs that are down")
                 : (default, null);
             if (problem is not null)
             {
@@ -154,7 +188,9 @@ public static class SafetyPolicy
             }
         }
 
-        return null;
+        return CheckTargets(state, after) is { } reason
+            ? ChangeResult.Refused(ErrorCode.PlacementImpossible, $"{reason}. Nothing was changed; use --force to proceed")
+            : null;
     }
 
     // The state machine refuses an OSD that is up.
