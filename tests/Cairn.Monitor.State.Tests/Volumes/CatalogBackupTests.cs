@@ -139,6 +139,36 @@ public sealed class CatalogBackupTests
     }
 
     [Fact]
+    public void A_handle_from_a_backup_changes_neither_snapshots_nor_the_version_of_a_catalog_that_is_loading()
+    {
+        Ok(_world.Create("v"));
+        VolumeCommand create = new() { SnapshotCreate = new VolumeSnapshotCreate { Name = "s" } };
+        Ok(_world.Run("v", create));
+        MonitorState backup = _world.World.State;
+        Ok(_world.Run("v", new() { Handle = create.Handle, SnapshotCommit = new VolumeSnapshotCommit { Name = "s" } }));
+        Recover(backup);
+
+        Ok(_world.World.Apply(new Wire.Change { HandlesExpired = new() { Entity = Caller.Admin.Entity, Client = Caller.Admin.Id } })[0]);
+        Assert.Empty(_world["v"].Handles);
+        Assert.Single(_world.GetSnapshotIds(_world["v"]));
+        Assert.Equal(backup.Volumes.Pools[Vms].Version, _world.Catalog.Pools[Vms].Version);
+    }
+
+    [Fact]
+    public void Two_recoveries_from_one_directory_do_not_reuse_versions()
+    {
+        Ok(_world.Create("v"));
+        Dictionary<string, byte[]> directory = _world.Save(Vms);
+        Recover(MonitorState.Empty);
+        _world.Load(directory);
+        Ok(_world.Update("v", new VolumeUpdate { BytesPerSecond = 1 }));
+        ulong lost = _world["v"].Record.Version;
+        Recover(MonitorState.Empty);
+        _world.Load(directory);
+        Assert.True(_world.Catalog.Pools[Vms].Version > lost);
+    }
+
+    [Fact]
     public void An_undo_snapshot_is_kept_while_it_may_have_unknown_clones()
     {
         Ok(_world.Create("gold/base"));

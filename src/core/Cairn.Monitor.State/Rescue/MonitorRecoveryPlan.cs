@@ -121,7 +121,7 @@ public sealed class MonitorRecoveryPlan
         map.NewestSnapshot > 0
             || (_saved.ActiveFeatureLevel >= FeatureGates.Snapshots && _saved.MinOsdFeatureLevel >= FeatureGates.Snapshots);
 
-    /// <summary>An operation in a backup may have been canceled since, and would go on to destroy an OSD that is in service.</summary>
+    /// <summary>An operation in a backup may have been canceled since, and would then destroy an OSD that is in service.</summary>
     private OperationTable CancelOperations(OsdMap map) =>
         _saved.Operations.Active.Where(static o => o.Kind != OperationKind.RotateCa).Aggregate(
             _saved.Operations,

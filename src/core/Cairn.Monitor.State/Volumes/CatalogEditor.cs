@@ -114,7 +114,11 @@ internal sealed class CatalogEditor : CatalogView
             .Concat(kept.Where(static h => h.Lapsed)).GroupBy(static h => h.Entity)
             .SelectMany(static own => own.DistinctBy(static h => h.Endpoint).Take(MaxTombstonesPerVolume));
         volume = Put(volume with { Handles = [.. kept.Where(static h => !h.Lapsed), .. tombstones] });
-        return RemoveSnapshots(volume, [.. dropped.Where(static h => h.OwnsSnapshot).Select(static h => h.Snapshot)]);
+
+        // A catalog that is not loaded comes from a backup. Its snapshot may have been committed since, and any change would make it look
+        // newer than the volume directory. Loading removes the snapshots that are still temporary.
+        bool isLoaded = Catalog.Pools[volume.Pool].IsLoaded;
+        return RemoveSnapshots(volume, [.. dropped.Where(h => isLoaded && h.OwnsSnapshot).Select(static h => h.Snapshot)]);
     }
 
     public bool IsInGracePeriod(long pool) => Draft.ClockMs < Catalog.Pools.GetValueOrDefault(pool)?.GraceEndsMs;

@@ -132,7 +132,11 @@ public static class CatalogLoader
         // A partial catalog has version 0, so that it never counts as newer than the directory.
         PoolCatalog loaded = editor.Catalog.Pools[load.Pool];
         IEnumerable<ulong> versions = loaded.Volumes.Values.Select(static v => Math.Max(v.Record.Version, v.Record.ValidFrom));
-        ulong version = load.Last ? MaxLostVersions + versions.Append(load.Version).Append(old.Version).Max() : 0;
+
+        // The epoch keeps two recoveries from the same directory from using the same versions.
+        bool usesEpoch = draft.FeatureLevel >= FeatureGates.Administration && !loaded.IsMigrating;
+        ulong margin = MaxLostVersions * (usesEpoch ? draft.NextEpoch.Value : 1);
+        ulong version = load.Last ? margin + versions.Append(load.Version).Append(old.Version).Max() : 0;
         loaded = loaded.WithVersion(version) with
         {
             IsLoaded = load.Last,
