@@ -30,6 +30,12 @@ public sealed partial record Scenario
                 .Where(_ => limits.Faults.Count > 0 || random.NextBool(share)),
         ];
         bool isLong = random.NextBool(0.25); // Only then can a frozen process outlive its handles.
+        if (limits.Faults.Count > 0 ? limits.Faults.Contains(nameof(MonitorRecoveryFault)) : random.NextBool(isLong ? 0.4 : 0.1))
+        {
+            // Each recovery suspends the destructive commands for at least 15 seconds.
+            faults = [.. faults, new MonitorRecoveryFault(isLong ? 25_000_000 : 10_000_000, random.Pick([1_000_000L, 12_000_000L]))];
+        }
+
         return new Scenario
         {
             Cluster = new ClusterOptions

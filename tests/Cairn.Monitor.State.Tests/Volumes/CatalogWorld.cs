@@ -1,4 +1,3 @@
-using System.Text;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
@@ -177,7 +176,7 @@ internal sealed class CatalogWorld(World world)
 
     /// <summary>Returns the volume directory that the leader would save now.</summary>
     public Dictionary<string, byte[]> Save(long pool) => Catalog.Pools[pool].GetDirectoryChanges([])
-        .Append(new(VolumeDirectory.VersionKey, Encoding.UTF8.GetBytes($"{Catalog.Pools[pool].Version}")))
+        .Append(new(VolumeDirectory.VersionKey, VolumeDirectory.EncodeVersion(Catalog.Pools[pool].Version)))
         .ToDictionary(static e => e.Key, static e => e.Value!);
 
     /// <summary>Loads every pool that is pending from its volume directory, in the leader's steps.</summary>

@@ -52,6 +52,16 @@ public sealed class StaleHandleTests
     }
 
     [Fact]
+    public void A_snapshot_that_was_created_while_the_clock_was_behind_does_not_hide_an_older_one()
+    {
+        VolumeSnapshot right = null!;
+        Run(_other, async pool => right = await pool.Snapshots.CreateAsync(await pool.CreateAsync("v", Block, ObjectBytes), "right"));
+        _cluster.Monitor.WallClockOffsetMs = -86_400_000;
+        Run(_other, static pool => pool.Snapshots.CreateAsync("v", "behind"));
+        Run(_other, async pool => Assert.Equal(right.Id, (await pool.Snapshots.FindAsync("v", right.Created)).Id));
+    }
+
+    [Fact]
     public void A_shared_writer_that_zeroes_up_to_the_former_end_keeps_what_another_has_written_beyond_it()
     {
         Volume volume = null!;

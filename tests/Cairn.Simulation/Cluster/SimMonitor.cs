@@ -311,7 +311,14 @@ public sealed partial class SimMonitor : INetworkNode
     {
         OsdMap before = _state.Map!;
         OsdMap next = change(before).AsSuccessorOf(before);
-        _state = _state with { Map = next, History = _state.History.Append(before, next), Digests = _state.Digests.WithMap(next) };
+        Replace(_state with { Map = next, History = _state.History.Append(before, next), Digests = _state.Digests.WithMap(next) });
+    }
+
+    /// <summary>Continues from a state that is one epoch ahead, and publishes its map.</summary>
+    private void Replace(MonitorState state)
+    {
+        (OsdMap before, OsdMap next) = (_state.Map!, state.Map!);
+        _state = state;
         _states.Add(_state);
         _maps.Add(next);
         _simCluster.Trace($"mon: {MapChangeFormatter.Format(before, next)}");

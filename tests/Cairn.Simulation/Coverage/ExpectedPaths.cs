@@ -136,6 +136,7 @@ public static class ExpectedPaths
         ("fault", "disk lost", true),
         ("fault", "key revoked", true),
         ("fault", "capability withdrawn", true),
+        ("fault", "monitors recovered", true),
         ("fault", "unfound reverted", false),
         ("fault", "unfound deleted", false),
     ];

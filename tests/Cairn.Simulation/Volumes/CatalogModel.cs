@@ -36,6 +36,7 @@ internal sealed class CatalogModel
     {
         _simCluster = simCluster;
         simCluster.Monitor.Committed += OnCommitted;
+        simCluster.Monitor.Recovered += OnRecovered;
         PollProcesses();
     }
 
@@ -103,6 +104,10 @@ internal sealed class CatalogModel
                 || network.IsBlocked(Address.Monitor, process.Address))
             {
                 _disturbedUs[process] = NowUs;
+                foreach (HandleModel handle in GetHandles(process).Where(static h => h.IsForgotten))
+                {
+                    handle.HasExpired = true;
+                }
             }
         }
 
@@ -115,6 +120,17 @@ internal sealed class CatalogModel
     /// <summary>Whether the monitors must regard the handle as open.</summary>
     private bool MustCount(HandleModel handle) => handle.IsInUse && (handle.DroppedUs is not { } droppedUs
         || (NowUs - droppedUs > RecoveryUs && IsUndisturbed(handle.Process) && !(handle.HasExpired && handle.Snapshot is not null)));
+
+    /// <summary>The handles of undisturbed processes count at once, because the monitors must wait for them.</summary>
+    private void OnRecovered()
+    {
+        foreach (HandleModel handle in Volumes.SelectMany(static v => v.Handles))
+        {
+            handle.DroppedUs = Math.Max(handle.DroppedUs ?? long.MinValue, NowUs - RecoveryUs);
+            handle.HasExpired |= handle.OwnsSnapshot;
+            handle.IsForgotten = true;
+        }
+    }
 
     private void OnCommitted(Change change, ChangeResult result, Func<MonitorState> getState)
     {
@@ -166,7 +182,7 @@ internal sealed class CatalogModel
                 (volume.IsRemoved, volume.Name) = (false, name.Length > 0 ? name : volume.Name);
                 break;
             case { Open.HasOpenedVersion: true }:
-                Array.ForEach(own, static h => h.DroppedUs = null);
+                Array.ForEach(own, static h => (h.DroppedUs, h.IsForgotten) = (null, false));
                 DropPredecessors(process, volume, command.Open.Endpoint);
                 break;
             case { Open: { } open }:

@@ -135,7 +135,10 @@ internal sealed class CheckedVolume
     public async Task<bool> ResumeAsync(HandleModel previous)
     {
         bool IsExcused() => Handle.Volume.LockBreaks > previous.LockBreaks;
-        if (previous.Invalidated is { By: var changer } && changer != Handle.Invalidated?.By && !IsExcused())
+        bool isStale = previous.Invalidated is { By: var changer } && changer != Handle.Invalidated?.By && !IsExcused();
+
+        // Recovered monitors have lost the tombstone. Only a writer is still known to them, from the map.
+        if (isStale && !previous.IsForgotten)
         {
             _model.Report("a guest does not resume after a forced change", $"{Handle} has resumed {previous}");
         }
@@ -151,6 +154,11 @@ internal sealed class CheckedVolume
             mayFail: () => previous.Displaced is not null || previous.Invalidated is not null || Handle.Displaced is not null))
         {
             return false;
+        }
+
+        if (isStale)
+        {
+            _model.Report("a guest does not resume writing after a forced change", $"{Handle} has resumed {previous}");
         }
 
         if (!IsExcused() && Handle.Volume.Handles.Find(

@@ -40,6 +40,9 @@ internal sealed class HandleModel(ClientProcess process, ulong number, VolumeHis
     /// <summary>Whether nothing has protected its snapshot at some time.</summary>
     public bool HasExpired { get; set; }
 
+    /// <summary>Whether the monitors have been recovered since it was last registered.</summary>
+    public bool IsForgotten { get; set; }
+
     /// <summary>The period in which it acquired the lock.</summary>
     public int Period { get; set; } = int.MaxValue;
 

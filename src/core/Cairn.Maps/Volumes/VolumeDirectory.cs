@@ -28,6 +28,9 @@ public static class VolumeDirectory
 
     public static string GetSnapshotKey(string id, ulong snapshot) => $"snapshot/{id}/{FormatSnapshotId(snapshot)}";
 
+    /// <summary>Returns the value of the entry <see cref="VersionKey"/>.</summary>
+    public static byte[] EncodeVersion(ulong version) => Encoding.UTF8.GetBytes(version.ToString(CultureInfo.InvariantCulture));
+
     /// <summary>Returns the omap entries of a volume, in a form that clients of older releases can still open.</summary>
     public static IEnumerable<KeyValuePair<string, byte[]>> Encode(VolumeRecord record, IEnumerable<SnapshotRecord> snapshots)
     {

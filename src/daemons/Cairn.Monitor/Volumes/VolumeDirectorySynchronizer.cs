@@ -1,5 +1,3 @@
-using System.Globalization;
-using System.Text;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
@@ -71,9 +69,6 @@ internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool,
         return entries;
     }
 
-    private static byte[] EncodeVersion(PoolCatalog catalog) =>
-        Encoding.UTF8.GetBytes(catalog.Version.ToString(CultureInfo.InvariantCulture));
-
     private async Task LoadAsync(PoolContext context, MonitorState state, CancellationToken stop)
     {
         _saved = null;
@@ -115,7 +110,7 @@ internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool,
     {
         PoolCatalog? current = feed.State.Volumes.Pools.GetValueOrDefault(pool);
         (IReadOnlyDictionary<string, byte[]?>? changes, byte[] expected) =
-            _saved is { } saved ? (current?.GetDirectoryChanges(saved), EncodeVersion(saved)) : (null, []);
+            _saved is { } saved ? (current?.GetDirectoryChanges(saved), VolumeDirectory.EncodeVersion(saved.Version)) : (null, []);
         if (changes is null)
         {
             Dictionary<string, byte[]> stored = await ReadAllAsync(context, stop);
@@ -131,7 +126,8 @@ internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool,
 
         // Removals come last, so that an interrupted save never leaves a volume without a record. The version entry completes the save.
         Queue<KeyValuePair<string, byte[]?>> pending = new(
-            changes.OrderBy(static c => c.Value is null).Append(new(VolumeDirectory.VersionKey, EncodeVersion(current))));
+            changes.OrderBy(static c => c.Value is null)
+                .Append(new(VolumeDirectory.VersionKey, VolumeDirectory.EncodeVersion(current.Version))));
         while (pending.Count > 0)
         {
             List<KeyValuePair<string, byte[]?>> batch = [];
