@@ -37,6 +37,41 @@ public sealed class ClusterLogTests
     }
 
     [Fact]
+    public void Padding_does_not_hide_any_part_of_a_grant()
+    {
+        string padded = $"allow r,{new string(' ', 600)}allow *,{new string(' ', 300)}allow r";
+        _world.Command(new Command { AuthAdd = new() { Entity = "client.x", Caps = new() { Mon = padded, Osd = padded } } });
+        Assert.Equal(
+            $"auth add client.x mon '{padded}' osd '{padded}'",
+            Assert.Single(_world.State.Log.Find(new RecordFilter { Text = "auth add" })).Command.CommandLine);
+    }
+
+    [Fact]
+    public void The_flag_that_skips_a_check_is_logged_however_long_the_command_is()
+    {
+        var flags = from action in Command.Descriptor.Oneofs[0].Fields
+                    from flag in action.MessageType.Fields.InDeclarationOrder()
+                    where flag.Name is "force" or "confirm" && action.Name is not ("volume" or "auth_create_token")
+                    select (action, flag);
+        Assert.All(flags, static pair =>
+        {
+            Command command = new();
+            Google.Protobuf.IMessage message = pair.action.MessageType.Parser.ParseFrom([]);
+            pair.action.Accessor.SetValue(command, message);
+            pair.flag.Accessor.SetValue(message, true);
+            foreach (var text in pair.action.MessageType.Fields.InDeclarationOrder()
+                .Where(static f => f is { FieldType: Google.Protobuf.Reflection.FieldType.String, IsRepeated: false })
+                .Where(static f => f.Name != "autoscaler_reason"))
+            {
+                text.Accessor.SetValue(message, new string('x', 600));
+            }
+
+            Assert.EndsWith(
+                pair.flag.Name == "force" ? " --force" : " --yes-i-really-mean-it", CommandFormatter.Format(command, MonitorState.Empty));
+        });
+    }
+
+    [Fact]
     public void Nothing_is_logged_while_a_monitor_does_not_support_the_cluster_log()
     {
         World world = World.WithOsds(1, logFeatureLevel: FeatureGates.ClusterLog - 1);
@@ -206,7 +241,7 @@ public sealed class ClusterLogTests
     {
         Command command = new();
         action.Accessor.SetValue(command, action.MessageType.Parser.ParseFrom([]));
-        Assert.NotEqual($"{command.ActionCase}", CommandFormatter.Format(command, map: null));
+        Assert.NotEqual($"{command.ActionCase}", CommandFormatter.Format(command, MonitorState.Empty));
     });
 
     private static Change CreateHealthChange(string code, HealthSeverity severity = HealthSeverity.HealthWarn) => new()

@@ -77,7 +77,7 @@ internal sealed class World
         copy.Id = copy.Id.IsEmpty ? WireGuid.Write(new Guid((int)++_ids, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)) : copy.Id;
         Sender? sender = LogFeatureLevel < FeatureGates.ClusterLog
             ? null
-            : new() { Entity = "client.admin", CommandLine = CommandFormatter.Format(copy, Map) };
+            : new() { Entity = "client.admin", CommandLine = CommandFormatter.Format(copy, State) };
         return new Change { Command = copy, Sender = sender };
     }
 

@@ -16,7 +16,7 @@ internal static partial class AuthHandler
 {
     // The number of clients is limited because every full map carries the list.
     private const int MaxClients = 10_000;
-    private const int MaxCapsLength = 1024;
+    public const int MaxCapsLength = 1024;
 
     public static ChangeResult Add(Draft draft, AuthAdd command)
     {

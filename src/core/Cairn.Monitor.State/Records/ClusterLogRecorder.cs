@@ -26,10 +26,7 @@ internal static class ClusterLogRecorder
         string created = change.Command.OsdCreate is not null && draft.FeatureLevel >= FeatureGates.Administration
             ? $" (osd.{result.Osd})"
             : "";
-
-        // Capabilities have a limit of their own, and their end must not be hidden.
-        bool isGrant = draft.FeatureLevel >= FeatureGates.Administration
-            && change.Command is { AuthAdd: not null } or { AuthCaps: not null };
+        int maxLength = draft.FeatureLevel >= FeatureGates.Administration ? GetMaxLength(change.Command) : MaxTextLength;
         Add(draft, new ClusterRecord
         {
             Command = new CommandRecord
@@ -37,7 +34,7 @@ internal static class ClusterLogRecorder
                 Entity = Truncate(sender.Entity),
                 Via = Truncate(sender.Via),
                 Address = Truncate(sender.Address),
-                CommandLine = isGrant ? sender.CommandLine : Truncate(sender.CommandLine + created),
+                CommandLine = Truncate(sender.CommandLine + created, maxLength),
                 Epoch = result.Epoch,
                 Action = (uint)change.Command.ActionCase,
             },
@@ -143,8 +140,12 @@ internal static class ClusterLogRecorder
         draft.Log = draft.Log.Append(record);
     }
 
+    /// <summary>Returns the maximum length of a command line. Every valid grant fits, so that no part of it can be hidden.</summary>
+    internal static int GetMaxLength(Command command) =>
+        MaxTextLength + (command is { AuthAdd: not null } or { AuthCaps: not null } ? 2 * Commands.AuthHandler.MaxCapsLength : 0);
+
     /// <summary>Truncates a string to the maximum length of a record field.</summary>
     // Never split a surrogate pair, because half of one has no UTF-8 encoding.
-    internal static string Truncate(string text) =>
-        text.Length <= MaxTextLength ? text : text[..(char.IsHighSurrogate(text[MaxTextLength - 1]) ? MaxTextLength - 1 : MaxTextLength)];
+    internal static string Truncate(string text, int maxLength = MaxTextLength) =>
+        text.Length <= maxLength ? text : text[..(char.IsHighSurrogate(text[maxLength - 1]) ? maxLength - 1 : maxLength)];
 }

@@ -17,8 +17,20 @@ public static class CommandFormatter
 {
     private const int MaxListed = 64; // The OSDs of a large host.
 
-    /// <param name="map">The map, which is used to show pools by name.</param>
-    public static string Format(Command command, OsdMap? map) => ClusterLogRecorder.Truncate(FormatUntruncated(command, map));
+    /// <summary>The end of a long command is kept, because its flags are there.</summary>
+    private const int TailLength = 60;
+
+    /// <param name="state">The state, which is used to show pools and volumes by name.</param>
+    /// <returns>An empty string if the command is too frequent to be logged.</returns>
+    public static string Format(Command command, MonitorState state)
+    {
+        string text = Volumes.VolumeCommandFormatter.Format(command, state) ?? FormatUntruncated(command, state.Map);
+        int maxLength = ClusterLogRecorder.GetMaxLength(command);
+        return text.Length <= maxLength
+            ? text
+            : ClusterLogRecorder.Truncate(text, maxLength - TailLength - 3) + "..."
+                + string.Concat(text[^TailLength..].SkipWhile(char.IsLowSurrogate));
+    }
 
     private static string FormatUntruncated(Command command, OsdMap? map) => command.ActionCase switch
     {
@@ -28,8 +40,9 @@ public static class CommandFormatter
         Action.OsdLost => $"osd lost {command.OsdLost.Osd}{FormatConfirmFlag(command.OsdLost.Confirm)}",
         Action.OsdIn => $"osd in {FormatList(command.OsdIn.Osds)}{FormatForceFlag(command.OsdIn.Force)}",
         Action.OsdOut => $"osd out {FormatList(command.OsdOut.Osds)}{FormatForceFlag(command.OsdOut.Force)}",
-        Action.OsdDown => $"osd down {FormatList(command.OsdDown.Osds)}",
-        Action.OsdReweight => $"osd reweight {command.OsdReweight.Osd} {FormatNumber(command.OsdReweight.Weight)}",
+        Action.OsdDown => $"osd down {FormatList(command.OsdDown.Osds)}{FormatForceFlag(command.OsdDown.Force)}",
+        Action.OsdReweight when command.OsdReweight is var set =>
+            $"osd reweight {set.Osd} {FormatNumber(set.Weight)}{FormatForceFlag(set.Force)}",
         Action.OsdPrimaryAffinity =>
             $"osd primary-affinity {command.OsdPrimaryAffinity.Osd} {FormatNumber(command.OsdPrimaryAffinity.Affinity)}",
         Action.OperationStart when command.OperationStart is var start => start.Kind == OperationKind.RemoveHost
@@ -41,8 +54,8 @@ public static class CommandFormatter
         Action.OsdMaintenance => FormatMaintenance(command.OsdMaintenance),
         Action.SetFullRatios => FormatRatios(command.SetFullRatios),
 
-        Action.PoolCreate when command.PoolCreate is { Autoscale: true } pool => $"pool create {pool.Name} --size {pool.Size}",
-        Action.PoolCreate => $"pool create {command.PoolCreate.Name} --size {command.PoolCreate.Size} --pg-num {command.PoolCreate.PgNum}",
+        Action.PoolCreate when command.PoolCreate is var pool =>
+            $"pool create {pool.Name} --size {pool.Size}{(pool.Autoscale ? "" : $" --pg-num {pool.PgNum}")}{FormatForceFlag(pool.Force)}",
         Action.PoolRemove => $"pool rm {command.PoolRemove.Name} {command.PoolRemove.ConfirmName}"
             + FormatConfirmFlag(command.PoolRemove.Confirm) + FormatForceFlag(command.PoolRemove.Force),
         Action.PoolRename => $"pool rename {command.PoolRename.Name} {command.PoolRename.NewName}",

@@ -7,7 +7,6 @@ using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Records;
-using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 using DotNext.Net.Cluster.Consensus;
 using DotNext.Net.Cluster.Consensus.Raft;
@@ -72,8 +71,7 @@ internal sealed class Proposer(
         if (change.Command is { } command)
         {
             change.Sender ??= new Sender { Entity = Name };
-            change.Sender.CommandLine =
-                VolumeCommandFormatter.Format(command, feed.State) ?? CommandFormatter.Format(command, feed.State.Map);
+            change.Sender.CommandLine = CommandFormatter.Format(command, feed.State);
         }
 
         Proposal proposal = new(change);
