@@ -206,12 +206,15 @@ public sealed class HealthTests
     }
 
     [Theory]
-    [InlineData("bc", false)]
-    [InlineData("abc", true)]
-    public void It_is_reported_if_no_monitor_can_issue_certificates(string lacking, bool isReported)
+    [InlineData("bc", "abc", false)]
+    [InlineData("bc", "ab", false)]
+    [InlineData("bc", "bc", true)]
+    [InlineData("abc", "abc", true)]
+    public void It_is_reported_if_no_monitor_can_issue_certificates(string lacking, string quorum, bool isReported)
     {
         HealthReport report = HealthEvaluator.Evaluate(Input(CreateHealthyCluster()) with
         {
+            MonitorsInQuorum = [.. quorum.Select(static name => $"{name}")],
             MonitorStats = lacking.ToDictionary(static name => $"{name}", static _ => new MonitorStat { LacksCaKey = true }),
         });
         Assert.Equal(isReported, Codes(report).Contains("MON_CA_KEY_MISSING"));

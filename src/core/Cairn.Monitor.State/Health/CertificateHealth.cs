@@ -64,14 +64,15 @@ internal static class CertificateHealth
     /// <summary>Warns if certificates cannot be issued. One copy of the key is enough: neither I/O nor a restart needs it.</summary>
     public static void CheckCaKeys(HealthInput input, HealthCheckCollector checks)
     {
-        if (input.Monitors.Count > 0 && input.Monitors.All(m => input.MonitorStats.GetValueOrDefault(m) is { LacksCaKey: true }))
+        if (input.MonitorsInQuorum.Count > 0
+            && input.MonitorsInQuorum.All(m => input.MonitorStats.GetValueOrDefault(m) is { LacksCaKey: true }))
         {
             checks.Add(
                 "MON_CA_KEY_MISSING",
                 HealthSeverity.HealthWarn,
-                "no monitor has the CA key; hosts cannot join and certificates cannot be renewed",
-                (ulong)input.Monitors.Count,
-                [.. input.Monitors.Select(static m =>
+                "no monitor in the quorum has the CA key; hosts cannot join and certificates cannot be renewed",
+                (ulong)input.MonitorsInQuorum.Count,
+                [.. input.MonitorsInQuorum.Select(static m =>
                     $"mon.{m} cannot read the current CA key; restore ca.key to the TLS directory of its host, "
                     + $"and run 'cairn-bootstrap-mon --id {m}' there")]);
         }
