@@ -76,6 +76,23 @@ public sealed class OperationTests
     }
 
     [Fact]
+    public void A_PG_is_not_remapped_to_hosts_in_maintenance_below_min_size()
+    {
+        OperationWorld cluster = new(5);
+        cluster.Submit(new Command { CrushReweight = new() { Item = "osd.3" } }, new Command { CrushReweight = new() { Item = "osd.4" } });
+        cluster.Settle();
+        Assert.Null(cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 3, 4 }, Maintenance = true } })[0].Code);
+        UpmapItemsSet move = new() { Pg = "1.0", Items = { new UpmapItem { From = 1, To = 3 }, new UpmapItem { From = 2, To = 4 } } };
+        Command[] commands =
+        [
+            new() { UpmapSet = new() { Pg = "1.0", Osds = { 0, 3, 4 } } },
+            new() { UpmapItemsSet = move },
+            new() { UpmapPlan = new() { Epoch = cluster.World.Map.Epoch.Value, Changes = { move } } },
+        ];
+        Assert.All(commands, c => ResultAssert.Is(ErrorCode.PlacementImpossible, cluster.Submit(c)[0], "host3"));
+    }
+
+    [Fact]
     public void A_replacement_waits_for_a_host_in_maintenance()
     {
         OperationWorld cluster = new(4);

@@ -49,6 +49,7 @@ public static class SafetyPolicy
         Action.CrushSetTunables => c.CrushSetTunables.Force,
         Action.CrushWeightSetReweight => c.CrushWeightSetReweight.Force,
         Action.CrushSetMap => c.CrushSetMap.Force,
+        _ when OnlyMovesPgs(c) => false,
         _ => null,
     };
 
@@ -76,8 +77,19 @@ public static class SafetyPolicy
             Action.OperationStart => OperationPolicy.CheckStart(state, command, seen),
             Action.MonRemove => CheckMonitorRemoval(state, command.MonRemove.Name, seen),
             Action.PoolRemove => CheckPoolRemoval(state, command.PoolRemove, seen),
+            _ when OnlyMovesPgs(command) => CheckMove(state, change),
             _ => TryApply(state, command) is { } draft ? CheckEffect(state, draft, seen) : null,
         };
+    }
+
+    /// <summary>Checks and stamps a command that only moves PGs, such as a step of the balancer or the autoscaler.</summary>
+    /// <returns>The refusal, or null if the change can be proposed.</returns>
+    public static ChangeResult? CheckMove(MonitorState state, Change change)
+    {
+        change.CheckedRevision = state.SafetyRevision;
+        return TryApply(state, change.Command) is { } draft && CheckTargets(state, draft.Map) is { } reason
+            ? ChangeResult.Refused(ErrorCode.PlacementImpossible, $"{reason}. Nothing was changed; try again once these OSDs are back")
+            : null;
     }
 
     /// <summary>Whether a command was not applied because its stamp was outdated.</summary>
@@ -156,6 +168,9 @@ public static class SafetyPolicy
 
         return null;
     }
+
+    private static bool OnlyMovesPgs(Command command) => command.ActionCase is Action.UpmapSet or Action.UpmapRemove or Action.UpmapItemsSet
+        or Action.UpmapItemsRemove or Action.UpmapPlan or Action.CrushWeightSetCreate;
 
     private static ChangeResult? CheckEffect(MonitorState state, Draft draft, ClusterObservation seen)
     {

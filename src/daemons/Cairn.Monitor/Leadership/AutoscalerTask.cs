@@ -7,6 +7,7 @@ using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Autoscaling;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Wire;
 using Microsoft.Extensions.Logging;
 
@@ -37,7 +38,8 @@ internal sealed class AutoscalerTask(
         }
 
         Command step = new() { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = PgAutoscaler.CreateStepCommand(duePlan) };
-        ChangeResult result = await proposer.ProposeAsync(new Change { Command = step }, stop);
+        Change change = new() { Command = step };
+        ChangeResult result = SafetyPolicy.CheckMove(feed.State, change) ?? await proposer.ProposeAsync(change, stop);
         MonitorLog.AutoscalerStepProposed(logger, result.Message, step.PoolSet.AutoscalerReason);
     }
 }

@@ -5,6 +5,7 @@ using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Balancing;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 using Microsoft.Extensions.Logging;
@@ -39,7 +40,7 @@ internal sealed class BalancerTask(
         }
 
         Change change = new() { Command = new Command { Id = WireGuid.Write(Guid.NewGuid()), UpmapPlan = plan.ToCommand(map) } };
-        ChangeResult result = await proposer.ProposeAsync(change, stop);
+        ChangeResult result = SafetyPolicy.CheckMove(feed.State, change) ?? await proposer.ProposeAsync(change, stop);
         if (result.Status == CommandStatus.Ok)
         {
             MonitorLog.BalancerPlanApplied(logger, plan.Moves, plan.DeviationBefore, plan.DeviationAfter);
