@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Cairn.Admin;
 using Cairn.Client;
+using Cairn.Linux;
 
 namespace Cairn.Cli.Shell;
 
@@ -34,7 +35,7 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
     public bool HasFailed { get; set; }
 
     /// <summary>The file given with --conf, if any.</summary>
-    public string? ConfOption => parsed.GetValue(GlobalOptions.Conf);
+    public string? ConfOption => parsed.GetValue(GlobalOptions.Conf) is { } path ? KernelPath.ResolveParents(path) : null;
 
     public string ConfigFile => ConfOption ?? ClusterDiscovery.FindConfigFile();
 

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Cairn.Configuration;
+using Cairn.Linux;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.State;
 
@@ -42,7 +43,7 @@ internal static class MonitorRecoveryCommands
             new Command("restore", "Restore a monitor from a backup after all monitors have been lost.") { file },
             async (recovery, parsed, stop) =>
             {
-                string name = parsed.GetRequiredValue(file);
+                string name = KernelPath.ResolveParents(parsed.GetRequiredValue(file));
                 await recovery.RestoreAsync(BackupFile.Decode(await ReadFileOrStdinAsync(name, stop), name), stop);
             });
         yield return Configure(
@@ -62,7 +63,8 @@ internal static class MonitorRecoveryCommands
             command.SetAction((parsed, stop) => guard(async () =>
             {
                 RecoverySources sources = new(
-                    parsed.GetValue(Osds) ?? [], parsed.GetValue(Maps) ?? [], [.. parsed.GetValue(Skipped) ?? []],
+                    parsed.GetValue(Osds) ?? [], [.. (parsed.GetValue(Maps) ?? []).Select(KernelPath.ResolveParents)],
+                    [.. parsed.GetValue(Skipped) ?? []],
                     parsed.GetValue(WithoutOsds));
                 await run(new MonitorRecovery(load(parsed), sources, TimeProvider.System, Console.Out), parsed, stop);
             }));

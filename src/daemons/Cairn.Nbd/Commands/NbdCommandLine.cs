@@ -96,7 +96,7 @@ internal static class NbdCommandLine
                     Config = LoadConfig(parsed, host?.Id ?? parsed.GetValue(Id)),
                     IdentityWarning = host?.Warning,
                     Volumes = [.. (parsed.GetValue(Volumes) ?? []).Select(ParseVolume)],
-                    Sockets = parsed.GetValue(Sockets) ?? [],
+                    Sockets = [.. (parsed.GetValue(Sockets) ?? []).Select(KernelPath.ResolveParents)],
                     Addresses = [.. (parsed.GetValue(Addresses) ?? []).Select(HostPort.Parse)],
                     AllowsAttach = parsed.GetValue(Attach),
                     IsReadOnly = parsed.GetValue(ReadOnly),

@@ -3,6 +3,7 @@ using System.Globalization;
 using Cairn.Configuration;
 using Cairn.Hosting.Options;
 using Cairn.Hosting.Wire;
+using Cairn.Linux;
 using Cairn.Maps;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
@@ -67,7 +68,7 @@ internal static class DiskCommands
         identify.SetAction((parsed, _) => guard(() =>
         {
             (string path, Guid fsid) = (parsed.GetRequiredValue(store), KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid);
-            Console.WriteLine(DiskTool.Inspect(path).Owner is { } owner && owner.Fsid == fsid
+            Console.WriteLine(DiskTool.Inspect(KernelPath.ResolveParents(path)).Owner is { } owner && owner.Fsid == fsid
                 ? owner.OsdId
                 : throw new OsdStartException(ErrorCode.NotFound, $"{path} contains no OSD of cluster {fsid}"));
             return Task.FromResult(0);
@@ -93,7 +94,7 @@ internal static class DiskCommands
     private static async Task<int> ZapAsync(string path, string? conf, bool isConfirmed, CancellationToken stopping)
     {
         // From here on, no other process can open the disk, so it cannot change between the check and the wipe.
-        using LockedDisk disk = DiskTool.OpenExclusive(path);
+        using LockedDisk disk = DiskTool.OpenExclusive(KernelPath.ResolveParents(path));
         if (!isConfirmed)
         {
             CairnConfig config = KnownOptions.LoadConfig(conf, ClientName);

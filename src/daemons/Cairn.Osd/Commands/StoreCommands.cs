@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using Cairn.Configuration;
+using Cairn.Linux;
 using Cairn.Maps;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;
@@ -47,14 +48,14 @@ internal static class StoreCommands
             {
                 FileArgument,
             },
-            (parsed, stopping) => ExportMapsAsync(directory(parsed), parsed.GetRequiredValue(FileArgument), stopping));
+            (parsed, stopping) => ExportMapsAsync(directory(parsed), GetFile(parsed), stopping));
         Add(
             new Command("export", "Export a PG to a file.") { PgArgument, FileArgument },
             (parsed, stopping) => ExportAsync(
-                directory(parsed), ParsePg(parsed.GetRequiredValue(PgArgument)), parsed.GetRequiredValue(FileArgument), stopping));
+                directory(parsed), ParsePg(parsed.GetRequiredValue(PgArgument)), GetFile(parsed), stopping));
         Add(
             new Command("import", "Import a PG from an export file. The PG must not exist in the store.") { FileArgument },
-            (parsed, stopping) => ImportAsync(directory(parsed), parsed.GetRequiredValue(FileArgument), stopping));
+            (parsed, stopping) => ImportAsync(directory(parsed), GetFile(parsed), stopping));
         Add(
             new Command(
                 "remove-pg", "Remove this OSD's replica of a PG. The cluster rebuilds it from the other replicas.") { PgArgument, confirm },
@@ -80,6 +81,8 @@ internal static class StoreCommands
             store.Subcommands.Add(command);
         }
     }
+
+    private static string GetFile(ParseResult parsed) => KernelPath.ResolveParents(parsed.GetRequiredValue(FileArgument));
 
     private static int RunFsck(string directory)
     {

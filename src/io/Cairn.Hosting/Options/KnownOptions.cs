@@ -2,6 +2,7 @@ using System.Collections.Frozen;
 using System.Globalization;
 using Cairn.Common;
 using Cairn.Configuration;
+using Cairn.Linux;
 using Cairn.Maps;
 
 namespace Cairn.Hosting.Options;
@@ -69,5 +70,5 @@ public static partial class KnownOptions
     /// <summary>Loads a configuration and validates it against all options, including those of the daemons.</summary>
     /// <inheritdoc cref="CairnConfig.Load"/>
     public static CairnConfig LoadConfig(string? path, string entityName, IEnumerable<KeyValuePair<string, string>>? overrides = null) =>
-        CairnConfig.Load(path, entityName, overrides, catalog: Catalog);
+        CairnConfig.Load(path is null ? null : KernelPath.ResolveParents(path), entityName, overrides, catalog: Catalog);
 }
