@@ -257,6 +257,7 @@ internal sealed class CatalogModel
     {
         Invalidate(process, volume, static _ => true, isForced);
         volume.IsRemoved = true;
+        volume.Handles.ForEach(static h => h.WasInTrash = true);
     }
 
     private void BeginJob(ClientProcess process, VolumeCommand command, VolumeHistory volume, Func<MonitorState> getState)

@@ -137,7 +137,7 @@ internal sealed class CheckedVolume
         bool IsExcused() => Handle.Volume.LockBreaks > previous.LockBreaks;
         bool isStale = previous.Invalidated is { By: var changer } && changer != Handle.Invalidated?.By && !IsExcused();
 
-        // Recovered monitors have lost the tombstone. Only a writer is still known to them, from the map.
+        // Recovered monitors have lost the tombstone. Only the map still shows a former writer, unless the volume was removed.
         if (isStale && !previous.IsForgotten)
         {
             _model.Report("a guest does not resume after a forced change", $"{Handle} has resumed {previous}");
@@ -156,12 +156,12 @@ internal sealed class CheckedVolume
             return false;
         }
 
-        if (isStale)
+        if (isStale && !previous.WasInTrash)
         {
             _model.Report("a guest does not resume writing after a forced change", $"{Handle} has resumed {previous}");
         }
 
-        if (!IsExcused() && Handle.Volume.Handles.Find(
+        if (!IsExcused() && !isStale && Handle.Volume.Handles.Find(
             h => h.HasWritten && h.Period > previous.Period && h.Period < Handle.Period && !(h.IsShared && previous.IsShared)) is { } other)
         {
             _model.Report("a guest does not resume after a takeover", $"{Handle} has resumed {previous}, although {other} has written");

@@ -43,6 +43,8 @@ internal sealed class HandleModel(ClientProcess process, ulong number, VolumeHis
     /// <summary>Whether the monitors have been recovered since it was last registered.</summary>
     public bool IsForgotten { get; set; }
 
+    public bool WasInTrash { get; set; }
+
     /// <summary>The period in which it acquired the lock.</summary>
     public int Period { get; set; } = int.MaxValue;
 
