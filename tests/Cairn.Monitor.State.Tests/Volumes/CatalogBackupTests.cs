@@ -115,6 +115,7 @@ public sealed class CatalogBackupTests
         Ok(_world.Clone("gold/base", "s", "web"));
         _world.World.State = _world.World.State with { Volumes = _world.Catalog.WithPool(Gold, static p => p with { IsLoaded = false }) };
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Open("web"));
+        Assert.StartsWith("gold/", Ok(_world.Run("web", new() { Describe = new() })).Volumes[0].Origin, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -232,6 +233,7 @@ public sealed class CatalogBackupTests
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Remove("v"));
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Begin("v", VolumeJobKind.Restore, "s"));
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.RemoveSnapshot("v", "s"));
+        _world.Advance(35);
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Acquire(_world["v"].Key, new Caller(9, "host9"), opened));
         _world.Advance(60);
         Ok(_world.Remove("v"));

@@ -121,11 +121,12 @@ internal sealed class CatalogEditor : CatalogView
         return RemoveSnapshots(volume, [.. dropped.Where(h => isLoaded && h.OwnsSnapshot).Select(static h => h.Snapshot)]);
     }
 
-    public bool IsInGracePeriod(long pool) => Draft.ClockMs < Catalog.Pools.GetValueOrDefault(pool)?.GraceEndsMs;
+    public bool IsInGracePeriod(long pool, long extraMs = 0) =>
+        Catalog.Pools.GetValueOrDefault(pool)?.GraceEndsMs is > 0 and var endsMs && Draft.ClockMs < endsMs + extraMs;
 
     /// <summary>Requires that the catalog lists every handle in the pool. Clients retry the command until it does.</summary>
-    public void RequireKnownUsers(long pool) => VolumeRefusedException.ThrowIf(
-        IsInGracePeriod(pool)
+    public void RequireKnownUsers(long pool, long extraMs = 0) => VolumeRefusedException.ThrowIf(
+        IsInGracePeriod(pool, extraMs)
             ? $"the monitors have just been recovered and are waiting for the clients of pool '{GetPoolName(pool)}'; try again shortly"
             : null,
         ErrorCode.VolumeCatalogLoading);

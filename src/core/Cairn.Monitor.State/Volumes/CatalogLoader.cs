@@ -18,7 +18,7 @@ public static class CatalogLoader
     private const int VolumesPerChange = 500;
 
     /// <summary>Long enough for clients to reconnect and send a heartbeat. See <see cref="PoolCatalog.GraceEndsMs"/>.</summary>
-    private const long GraceMs = 15_000;
+    internal const long GraceMs = 15_000;
 
     /// <summary>Added to the loaded version, so that new versions exceed any that clients saw before the monitors were lost.</summary>
     private const ulong MaxLostVersions = 1_000_000;

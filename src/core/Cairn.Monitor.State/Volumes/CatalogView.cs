@@ -209,7 +209,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     /// <param name="includeSnapshot">Selects the snapshots to list, or null for none.</param>
     public VolumeDescription Describe(CatalogVolume volume, Func<SnapshotRecord, bool>? includeSnapshot = null)
     {
-        (List<CatalogVolume> ancestors, _, string damage, _) = GetAncestors(volume);
+        (List<CatalogVolume> ancestors, _, string damage, long? pending) = GetAncestors(volume);
         HashSet<ulong> scheduled = includeSnapshot is null
             ? []
             : [.. Map.SnapshotSchedules.GetValueOrDefault(volume.Key.Namespace)?.SnapshotIds ?? []];
@@ -218,7 +218,9 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
             Pool = volume.Pool,
             Record = volume.Record,
             Ancestors = { ancestors.Select(a => Redact(a).Record) },
-            Origin = ancestors.Count > 0 ? GetPath(Redact(ancestors[0]), volume.Record.Parent.Snapshot) : "",
+            Origin = ancestors.Count > 0 ? GetPath(Redact(ancestors[0]), volume.Record.Parent.Snapshot)
+                : pending is { } pool ? $"{GetPoolName(pool)}/{volume.Record.Parent.Id}@{volume.Record.Parent.Snapshot}"
+                : "",
             Damage = damage,
             Handles = { GetUsers(volume) },
             Snapshots =

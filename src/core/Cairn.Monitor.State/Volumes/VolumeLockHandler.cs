@@ -32,7 +32,8 @@ internal static class VolumeLockHandler
 
             if ((command.PreservesContent || volume!.Record.StrictLock) && !editor.GetLock(volume!).Writers.IsEmpty)
             {
-                editor.RequireKnownUsers(key.Pool);
+                // The owner of a strict lock may be silent for as long as it could without the recovery.
+                editor.RequireKnownUsers(key.Pool, command.PreservesContent ? 0 : VolumeService.SessionTimeoutMs - CatalogLoader.GraceMs);
             }
 
             // A flatten job never takes the lock from a live writer, because that writer flattens the volume in the background.

@@ -42,7 +42,8 @@ public static class ClientAuthorizer
             && IsVolumeDirectoryReserved(map, client, op))
         {
             return CreateRejection(
-                op, OpStatus.PermissionDenied, "only the monitors can write the volume directory; upgrade this client to manage volumes");
+                op, OpStatus.PermissionDenied,
+                "the name 'volumes' is reserved for the monitors in a pool with volumes; to manage volumes, upgrade this client");
         }
 
         return map.GetFenceReason(op.Pg.Pool, written.Namespace, client.Entity, op.Id.Client, op.StartEpoch) is { } fence
