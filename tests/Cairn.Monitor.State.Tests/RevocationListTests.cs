@@ -242,6 +242,27 @@ public sealed class RevocationListTests
     private static Command Revoke(string entity, bool confirm = false) =>
         new() { AuthRevoke = new AuthRevoke { Entity = entity, Confirm = confirm } };
 
+    [Theory]
+    [InlineData("nothing")]
+    [InlineData("rm")]
+    [InlineData("revoke")]
+    [InlineData("caps")]
+    public void A_token_ends_with_the_rights_of_the_gateway_that_created_it(string change)
+    {
+        const string Gateway = "client.gateway";
+        Assert.Null(_world.Command(
+            new Command { AuthAdd = new() { Entity = Gateway, Caps = new() { Mon = "profile gateway user=client.admin" } } }).Code);
+        CreateToken(keepsOld: true, by: "client.admin", via: Gateway);
+        _world.Command(change switch
+        {
+            "rm" => new Command { AuthRemove = new() { Entity = Gateway } },
+            "revoke" => new Command { AuthRevoke = new() { Entity = Gateway } },
+            "caps" => new Command { AuthCaps = new() { Entity = Gateway, Caps = new() { Mon = "allow r" } } },
+            _ => new Command { ChangeFlags = new() { Set = { "noout" } } },
+        });
+        Assert.Equal(change == "nothing" ? null : ErrorCode.TokenInvalid, Redeem(Web).Code);
+    }
+
     private ChangeResult Boot(int osd, uint featureLevel, uint generation = 0)
     {
         OsdBooted boot = World.CreateBoot(osd, incarnation: (ulong)_world.Log.Count, featureLevel: featureLevel);
@@ -249,11 +270,12 @@ public sealed class RevocationListTests
         return _world.Apply(new Change { OsdBooted = boot })[0];
     }
 
-    private void CreateToken(bool keepsOld, string by = "") => _world.Command(new Command
+    private void CreateToken(bool keepsOld, string by = "", string via = "") => _world.Command(new Command
     {
         AuthCreateToken = new()
         {
-            Token = new JoinTokenEntry { TokenHash = Hash, Entity = Web, KeepExisting = keepsOld, CreatedBy = by }, DurationMs = 1000,
+            Token = new JoinTokenEntry { TokenHash = Hash, Entity = Web, KeepExisting = keepsOld, CreatedBy = by, Via = via },
+            DurationMs = 1000,
         },
     });
 

@@ -34,6 +34,9 @@ public static class HealthCodes
             .Concat(Warnings.Select(static code => KeyValuePair.Create(code, HealthSeverity.HealthWarn)))
             .ToImmutableSortedDictionary(StringComparer.Ordinal);
 
+    public static bool IsKnown(string code) =>
+        Normalize(code) is var name && (All.ContainsKey(name) || name == "CLIENT_CERTIFICATE_EXPIRING");
+
     /// <summary>Maps the former name of a code, which a stored mute or an older monitor may use, to its current name.</summary>
     public static string Normalize(string code) => code switch
     {

@@ -104,7 +104,8 @@ internal static class CertificateHandler
         {
             Revocations = list with
             {
-                Keys = list.Keys.Add((entity, command.KeyId)), JoinTokens = list.JoinTokens.RemoveAll(t => t.CreatedBy == entity),
+                Keys = list.Keys.Add((entity, command.KeyId)),
+                JoinTokens = list.JoinTokens.RemoveAll(t => t.CreatedBy == entity || t.Via == entity),
             },
         };
         return ChangeResult.Ok($"revoked certificate {id} for {entity}");

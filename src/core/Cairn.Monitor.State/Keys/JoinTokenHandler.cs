@@ -66,7 +66,7 @@ internal static class JoinTokenHandler
         };
         if (draft.FeatureLevel >= FeatureGates.Administration)
         {
-            (token.ParentHash, token.Confirmed) = (requested.ParentHash, command.Confirm);
+            (token.ParentHash, token.Confirmed, token.Via) = (requested.ParentHash, command.Confirm, requested.Via);
         }
 
         draft.Map =
@@ -130,6 +130,11 @@ internal static class JoinTokenHandler
         if (!token.CreatedBy.StartsWith("client.", StringComparison.Ordinal))
         {
             return true;
+        }
+
+        if (token.Via.Length > 0 && MonCaps.GetActAsDenial(map, token.Via, token.CreatedBy) is not null)
+        {
+            return false;
         }
 
         MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, token.CreatedBy).Mon);

@@ -37,6 +37,13 @@ internal static partial class KeyRevocationHandler
                 + $"run 'cairn auth revoke {entity}'";
         }
 
+        // A host's client may hold the keys of the OSDs that it has created but never started.
+        foreach (OsdId osd in draft.Osds.Where(o => o.Value.CreatedBy == entity).Select(static o => o.Key)
+            .Where(o => draft.Map.GetOsd(o) is { } state && state.UpFrom < state.CreatedIn).ToArray())
+        {
+            RevokeCertificates(draft, $"{osd}");
+        }
+
         RevokeCertificates(draft, entity);
         return "";
     }
@@ -52,7 +59,8 @@ internal static partial class KeyRevocationHandler
                 Generations = draft.Map.Revocations.Generations.SetItem(entity, oldest),
                 Keys = draft.Map.Revocations.Keys.Except(draft.Map.Revocations.Keys.Where(k => k.Entity == entity)),
                 // A token can be exchanged for a key, so it is revoked too.
-                JoinTokens = draft.Map.Revocations.JoinTokens.RemoveAll(i => i.Entity == entity || i.CreatedBy == entity),
+                JoinTokens = draft.Map.Revocations.JoinTokens.RemoveAll(
+                    i => i.Entity == entity || i.CreatedBy == entity || i.Via == entity),
             },
         };
         if (ParseOsdEntity(entity) is { } osd && draft.Map.GetOsd(osd) is { Up: true } state)

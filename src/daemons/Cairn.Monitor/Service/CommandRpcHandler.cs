@@ -45,7 +45,7 @@ internal sealed class CommandRpcHandler(
         }
 
         ResolveStoredNames(command);
-        RecordCaller(command, caller.Name, address);
+        RecordCaller(command, caller.Name, caller.Via, address);
 
         command = new Command(command) { Id = GetScopedId(feed.State, caller.Name, command.Id) };
         Sender sender = new() { Entity = caller.Name.ToString(), Via = caller.Via, Address = address };
@@ -56,11 +56,14 @@ internal sealed class CommandRpcHandler(
 
         // A retried command skips the checks and gets its earlier result again.
         bool isRetry = command.Id.Length == 16 && feed.State.Commands.Find(WireGuid.Read(command.Id)) is not null;
-        if (!isRetry && command.HealthMute is { Sticky: false } mute && !await IsHealthCheckActiveAsync(mute.Code, cancellationToken))
+        if (!isRetry && command.HealthMute is { } mute && !(mute.Sticky && HealthCodes.IsKnown(mute.Code))
+            && !await IsHealthCheckActiveAsync(mute.Code, cancellationToken))
         {
             return ChangeResult.Refused(
                 ErrorCode.Refused,
-                $"cannot mute {mute.Code}: the health check is not active; use --sticky to mute it in advance").ToWire();
+                $"cannot mute {mute.Code}: " + (HealthCodes.IsKnown(mute.Code)
+                    ? "the health check is not active; use --sticky to mute it in advance"
+                    : "there is no such health check; see 'cairn health detail'")).ToWire();
         }
 
         if (!isRetry && await members.PrepareCommandAsync(command, cancellationToken) is { } membershipError)
@@ -101,7 +104,7 @@ internal sealed class CommandRpcHandler(
         return isKept ? id : ByteString.CopyFrom(SHA256.HashData([.. id.Span, .. Encoding.UTF8.GetBytes($"{caller}")]), 0, id.Length);
     }
 
-    private static void RecordCaller(Command command, EntityName caller, string address)
+    private static void RecordCaller(Command command, EntityName caller, string via, string address)
     {
         if (command.NamespaceAcquire is { } acquire && caller.Type == EntityType.Client)
         {
@@ -110,7 +113,7 @@ internal sealed class CommandRpcHandler(
 
         if (command.AuthCreateToken?.Token is { } token)
         {
-            token.CreatedBy = caller.ToString();
+            (token.CreatedBy, token.Via) = (caller.ToString(), via);
         }
 
         command.OsdCreate?.CreatedBy = caller.ToString();
