@@ -51,7 +51,7 @@ public sealed class ClusterLogTests
     {
         var flags = from action in Command.Descriptor.Oneofs[0].Fields
                     from flag in action.MessageType.Fields.InDeclarationOrder()
-                    where flag.Name is "force" or "confirm" && action.Name is not ("volume" or "auth_create_token")
+                    where flag.Name is "force" or "confirm" && action.Name != "volume"
                     select (action, flag);
         Assert.All(flags, static pair =>
         {

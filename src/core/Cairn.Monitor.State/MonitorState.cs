@@ -87,8 +87,12 @@ public sealed record MonitorState
         .DefaultIfEmpty(ActiveFeatureLevel)
         .Min();
 
-    /// <summary>The OSDs whose hosts are in maintenance.</summary>
-    public IEnumerable<OsdId> InMaintenance => Osds.Where(static o => o.Value.InMaintenance).Select(static o => o.Key);
+    /// <summary>The OSDs whose hosts are in maintenance, including those that have joined such a host since.</summary>
+    public IEnumerable<OsdId> InMaintenance => Osds.Where(static o => o.Value.InMaintenance)
+        .SelectMany(o => Map!.Crush.Tree.GetLocation(o.Key.Value).Take(1).Where(static parent => parent.Type == "host")
+            .SelectMany(host => Map.Crush.Tree.GetDevicesUnder(Map.Crush.Tree.FindBucket(host.Name)!.Id))
+            .Select(static id => new OsdId(id)).Where(osd => Map.GetOsd(osd) is not null).Prepend(o.Key))
+        .Distinct();
 
     public OsdRecord GetOsdRecord(OsdId osd) => Osds.GetValueOrDefault(osd, OsdRecord.None);
 }

@@ -2,6 +2,9 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Operations;
+using Cairn.Monitor.State.Safety;
+using Cairn.Monitor.State.Wire;
 using static Cairn.Maps.Commands.OperationKind;
 using static Cairn.Monitor.State.Tests.Operations.OperationWorld;
 
@@ -90,6 +93,45 @@ public sealed class OperationTests
             new() { UpmapPlan = new() { Epoch = cluster.World.Map.Epoch.Value, Changes = { move } } },
         ];
         Assert.All(commands, c => ResultAssert.Is(ErrorCode.PlacementImpossible, cluster.Submit(c)[0], "host3"));
+    }
+
+    [Fact]
+    public void An_OSD_is_not_marked_down_while_a_PG_has_not_been_reported()
+    {
+        OperationWorld cluster = new(3);
+        ClusterObservation seen = cluster.Observe();
+        Change down = cluster.World.Change(new Command { OsdDown = new() { Osds = { 0 } } });
+        Assert.Null(SafetyPolicy.Check(cluster.World.State, down, seen));
+        seen = seen with { Pgs = [.. seen.Pgs.Select(static v => v with { Stat = null, State = "unknown", States = default })] };
+        ResultAssert.Is(ErrorCode.UnsafeToStop, SafetyPolicy.Check(cluster.World.State, down, seen)!);
+    }
+
+    [Fact]
+    public void An_OSD_that_joins_a_host_in_maintenance_is_in_maintenance()
+    {
+        OperationWorld cluster = new(4);
+        Assert.Null(cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 2 }, Maintenance = true } })[0].Code);
+        ResultAssert.Is(ErrorCode.UnsafeToStop, cluster.Submit(Move(3, "host2", force: false))[0], "host2");
+        Assert.Null(cluster.Submit(Move(3, "host2"), Start(Drain, 2))[1].Code);
+        cluster.Settle();
+        Command enter = new() { OsdMaintenance = new() { Osds = { 1 }, Maintenance = true } };
+        ResultAssert.Is(ErrorCode.UnsafeToStop, cluster.Submit(enter)[0], "host2");
+    }
+
+    [Theory]
+    [InlineData(7, "host0")]
+    [InlineData(1, "host3")]
+    public void A_host_is_not_removed_after_its_OSDs_have_changed(int osd, string host)
+    {
+        OperationWorld cluster = new(10, perHost: 2);
+        cluster.Submit(new Command { OperationStart = new() { Kind = RemoveHost, Host = "host0" } });
+        cluster.Submit(Move(osd, host));
+        cluster.Settle();
+        OperationRecord operation = Assert.Single(cluster.World.State.Operations.Active);
+        Assert.True(cluster.World.Osd(1).Up);
+        ErrorAssert.Mentions(
+            OperationPolicy.Plan(cluster.World.State, operation, cluster.Observe(), static _ => false).Blocker,
+            $"osd.{osd}", "cairn operation cancel 1");
     }
 
     [Fact]
@@ -188,4 +230,7 @@ public sealed class OperationTests
         cluster.Settle();
         Assert.Equal(isDestroyed, cluster.World.Osd(0).Destroyed);
     }
+
+    private static Command Move(int osd, string host, bool force = true) =>
+        new() { CrushMove = new() { Item = $"osd.{osd}", Location = { new CrushLocation { Type = "host", Name = host } }, Force = force } };
 }

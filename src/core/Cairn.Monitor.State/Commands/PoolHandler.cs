@@ -69,6 +69,10 @@ internal static class PoolHandler
         }
 
         draft.SetPool(pool with { Name = command.NewName, LastChange = draft.NextEpoch });
-        return ChangeResult.Ok($"renamed pool '{command.Name}' to '{command.NewName}'") with { Pool = pool.Id };
+        string[] clients = [.. draft.Map.Auth.Where(c => $"{c.Value.Mon} {c.Value.Osd}".Split([' ', ',', ';', '='])
+            .Intersect([command.Name, command.NewName]).Any()).Select(static c => c.Key)];
+        string warning = clients.Length == 0 ? ""
+            : $"; capabilities refer to pools by name, so review those of {Volumes.CatalogView.FormatList(clients, clients.Length)}";
+        return ChangeResult.Ok($"renamed pool '{command.Name}' to '{command.NewName}'{warning}") with { Pool = pool.Id };
     }
 }

@@ -23,6 +23,7 @@ public static class AutoOutPolicy
         int total = map.Osds.Count(o => o is { Destroyed: false });
         int remainingIn = map.Osds.Count(o => o is { In: true });
         Dictionary<int, bool> inDownSubtree = [];
+        HashSet<OsdId> inMaintenance = [.. state.InMaintenance];
         for (int i = 0; i < map.Osds.Length; i++)
         {
             OsdId osd = new(i);
@@ -31,7 +32,7 @@ public static class AutoOutPolicy
                 continue;
             }
 
-            if (state.GetOsdRecord(osd) is { NoOut: true } or { InMaintenance: true })
+            if (state.GetOsdRecord(osd).NoOut || inMaintenance.Contains(osd))
             {
                 continue;
             }

@@ -70,6 +70,11 @@ internal static class OperationHandler
             return ChangeResult.NotFound(ErrorCode.NotFound, $"operation {step.Id} is not in progress");
         }
 
+        if (FindHostChange(draft.Map, operation) is { } change)
+        {
+            return ChangeResult.Refused(ErrorCode.ConcurrentChange, change);
+        }
+
         OsdId[] osds = OperationTable.GetOsds(draft.Map, operation);
         if (step.Phase == OperationPhase.Stopping)
         {
@@ -160,6 +165,16 @@ internal static class OperationHandler
             End(draft, operation, isComplete ? OperationPhase.Completed : OperationPhase.Canceled,
                 isComplete ? "" : $"aborted by {entity}");
         }
+    }
+
+    /// <returns>Null unless the operation removes a host that no longer has exactly the OSDs for which it was approved.</returns>
+    public static string? FindHostChange(OsdMap map, OperationRecord operation)
+    {
+        HashSet<OsdId> changed = [.. SelectOsds(map, new OperationStart { Kind = operation.Kind, Host = operation.Host })];
+        changed.SymmetricExceptWith(OperationTable.GetOsds(map, operation));
+        return operation.Kind != OperationKind.RemoveHost || changed.Count == 0 ? null
+            : $"{string.Join(", ", changed.Order())} joined or left {operation.Host} during its removal; "
+                + $"run 'cairn operation cancel {operation.Id}', and start again";
     }
 
     public static OsdId[] SelectOsds(OsdMap map, OperationStart start) =>

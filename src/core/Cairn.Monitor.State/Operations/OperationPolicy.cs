@@ -23,7 +23,8 @@ public static class OperationPolicy
 
         OsdId[] osds = OperationTable.GetOsds(map, operation);
         int left = CountPgs(osds, seen);
-        double progress = operation.Phase == OperationPhase.Stopping ? 1 : 1 - ((double)left / Math.Max(Math.Max(operation.Pgs, left), 1));
+        double progress = Math.Min(
+            0.99, operation.Phase == OperationPhase.Stopping ? 1 : 1 - ((double)left / Math.Max(Math.Max(operation.Pgs, left), 1)));
         string? CheckDrained() => SafeToDestroyChecker.Check(map, osds, seen.Pgs) is var verdict && verdict.Code == ErrorCode.OsdHasPgs
             ? $"{left} PG(s) still mapped to {string.Join(", ", osds)}"
             : verdict.Reason;
@@ -31,6 +32,11 @@ public static class OperationPolicy
         {
             Step = new Change { OperationStep = new() { Id = operation.Id, Phase = phase }, CheckedRevision = state.SafetyRevision },
         };
+
+        if ((OperationHandler.FindHostChange(map, operation) ?? FindMonitor(map, operation.Host, osds, seen)) is { } change)
+        {
+            return new(progress, change);
+        }
 
         if (operation.Phase == OperationPhase.Running)
         {
@@ -66,14 +72,10 @@ public static class OperationPolicy
             return null;
         }
 
-        if (start.Kind == OperationKind.RemoveHost
-            && seen.GetColocatedMonitors(map, osds).Concat(seen.GetMonitorsOnHost(start.Host)).FirstOrDefault() is { } monitor)
+        if (FindMonitor(map, start.Host, osds, seen) is { } monitor)
         {
             return ChangeResult.Refused(
-                ErrorCode.InUse,
-                $"cannot remove {start.Host}: it hosts mon.{monitor}. Add a monitor on another host and run 'cairn mon rm {monitor}' "
-                + $"first, "
-                + $"or remove only the OSDs with 'cairn osd retire {start.Host}'. Nothing was changed");
+                ErrorCode.InUse, $"{monitor}, or remove only the OSDs with 'cairn osd retire {start.Host}'. Nothing was changed");
         }
 
         if (start.Kind == OperationKind.Replace && (start.SkipDrain || !map.IsUp(osds[0])))
@@ -103,6 +105,12 @@ public static class OperationPolicy
         };
         return reason is null ? null : ChangeResult.Refused(ErrorCode.InsufficientCapacity, $"{reason}. Nothing was changed; {hint}");
     }
+
+    /// <param name="host">The host that is to be removed, or an empty string.</param>
+    private static string? FindMonitor(OsdMap map, string host, OsdId[] osds, ClusterObservation seen) =>
+        host.Length > 0 && seen.GetColocatedMonitors(map, osds).Concat(seen.GetMonitorsOnHost(host)).FirstOrDefault() is { } monitor
+            ? $"cannot remove {host}: it hosts mon.{monitor}. Add a monitor on another host and run 'cairn mon rm {monitor}' first"
+            : null;
 
     private static int CountPgs(OsdId[] osds, ClusterObservation seen) =>
         seen.Pgs.Count(v => v.Mapping.Acting.Any(osds.Contains) || v.Mapping.Up.Any(osds.Contains));

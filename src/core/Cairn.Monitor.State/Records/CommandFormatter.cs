@@ -92,7 +92,9 @@ public static class CommandFormatter
         Action.AuthRevokeOne when command.AuthRevokeOne is var one => $"auth revoke {one.Entity} "
             + $"--{(one.HasTokenId ? "token" : "certificate")} {one.TokenId | one.KeyId:x16}{FormatConfirmFlag(one.Confirm)}",
         Action.AuthRevoke => $"auth revoke {command.AuthRevoke.Entity}{FormatConfirmFlag(command.AuthRevoke.Confirm)}",
-        Action.AuthCreateToken => $"auth token {command.AuthCreateToken.Token?.Entity}{FormatDuration(command.AuthCreateToken.DurationMs)}",
+        Action.AuthCreateToken when command.AuthCreateToken is var create =>
+            $"auth token {create.Token?.Entity}{FormatDuration(create.DurationMs)}"
+                + $"{(create.Token?.KeepExisting == true ? " --keep-old" : "")}{FormatConfirmFlag(create.Confirm)}",
         Action.AuthRedeemToken => $"auth join (as {command.AuthRedeemToken.Entity})",
         Action.AuthSetTrustedCas => command.AuthSetTrustedCas.Abort ? "auth rotate-ca --abort" : "auth rotate-ca",
         Action.MonAdd => $"mon {(command.MonAdd.IsMove ? "replace" : "add")} {command.MonAdd.Name} {command.MonAdd.Address}",

@@ -55,7 +55,8 @@ public static class SafetyPolicy
 
     /// <summary>Whether a new leader must receive reports for all PGs before it can check the command.</summary>
     public static bool NeedsReports(Command command) =>
-        command.ActionCase is Action.OsdMaintenance or Action.OperationStart or Action.PoolRemove;
+        command.ActionCase is Action.OsdMaintenance or Action.OperationStart or Action.PoolRemove or Action.OsdDown
+        || command.PoolSet is { Variable: "size" or "min_size" };
 
     /// <summary>Checks a command, and completes it with the leader's decisions.</summary>
     /// <returns>The refusal, or null if the change can be proposed.</returns>
@@ -144,7 +145,8 @@ public static class SafetyPolicy
     internal static string? CheckTargets(MonitorState state, OsdMap after)
     {
         OsdMap before = state.Map!;
-        (OsdId[] inMaintenance, OsdId[] leaving) = ([.. state.InMaintenance], [.. state.Operations.GetStopping(before)]);
+        (OsdId[] inMaintenance, OsdId[] leaving) =
+            ([.. (state with { Map = after }).InMaintenance], [.. state.Operations.GetStopping(before)]);
         HashSet<OsdId> stopping = [.. inMaintenance, .. leaving];
         foreach (PgId pg in after.EnumeratePgs())
         {
@@ -176,17 +178,18 @@ public static class SafetyPolicy
     {
         (OsdMap before, OsdMap after) = (state.Map!, draft.Map);
         (OsdId[] inMaintenance, OsdId[] leaving) = ([.. state.InMaintenance], [.. state.Operations.GetStopping(before)]);
-        HashSet<OsdId> stopping = [.. inMaintenance, .. leaving];
+        OsdId[] joining = [.. (state with { Map = after }).InMaintenance.Except(inMaintenance).Except(leaving)];
+        HashSet<OsdId> stopping = [.. inMaintenance, .. leaving, .. joining];
         (Func<PgId, OsdId[]> placedBefore, Func<PgId, OsdId[]> placedAfter) = (GetEventualPlacement(before), GetEventualPlacement(after));
 
         // A PG that is short of complete replicas may depend on any OSD, including one that it is no longer mapped to.
-        bool stopsOsd = Enumerable.Range(0, before.Osds.Length).Select(static id => new OsdId(id))
+        bool stopsOsd = joining.Any(before.IsUp) || Enumerable.Range(0, before.Osds.Length).Select(static id => new OsdId(id))
             .Any(o => before.IsUp(o) && !after.IsUp(o) && !stopping.Contains(o));
         foreach (PgView view in seen.Pgs)
         {
-            // While a PG is peering, its acting set may include empty OSDs. One that has never been reported is taken to be new.
-            int serving =
-                (view.Stat is null ? view.Mapping.Acting : view.CompleteReplicas).Count(o => after.IsUp(o) && !stopping.Contains(o));
+            // While a PG is peering, its acting set may include empty OSDs. A new pool can be configured before it is reported.
+            int serving = (view.Stat is null && !stopsOsd ? view.Mapping.Acting : view.CompleteReplicas)
+                .Count(o => after.IsUp(o) && !stopping.Contains(o));
             (int minBefore, int min) = (before.Pools[view.Pg.Pool].MinSize, after.Pools[view.Pg.Pool].MinSize);
             int placed = placedAfter(view.Pg).Length;
             (ErrorCode code, string? problem) = serving < min && (stopsOsd || min > minBefore)
@@ -221,7 +224,7 @@ public static class SafetyPolicy
         OsdId[] osds = [.. command.Osds.Select(static id => new OsdId(id)).Where(o => map.GetOsd(o) is not null)];
         if (command.Release)
         {
-            return osds.Where(o => map.GetOsd(o) is { Up: false, In: true }).ToArray() is [var first, ..] down
+            return osds.Where(o => map.GetOsd(o) is { Up: false, In: true, Destroyed: false }).ToArray() is [var first, ..] down
                 ? ChangeResult.Refused(
                     ErrorCode.OsdDown,
                     $"cannot exit maintenance mode: some OSDs are still down and would be marked out ({string.Join(", ", down)}); "

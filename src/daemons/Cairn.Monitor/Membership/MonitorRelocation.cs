@@ -73,10 +73,11 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
         Dictionary<string, MonitorPeer> peers = current.Members.ToDictionary(static m => m.Name, MonitorPeer.From);
         foreach (string item in hosts.Split(',', StringSplitOptions.TrimEntries))
         {
-            if (item.Split('=') is not [var name, var text] || !HostPort.TryParse($"[{text.Trim('[', ']')}]:1", out HostPort to))
+            if (item.Split('=') is not [var name, var text] || !HostPort.TryParse($"[{text.Trim('[', ']')}]:1", out HostPort to)
+                || text.Trim('[', ']') is "0.0.0.0" or "::")
             {
                 throw new MonitorStartupException(
-                    ErrorCode.InvalidArgument, $"invalid address '{item}': expected NAME=HOST, without a port");
+                    ErrorCode.InvalidArgument, $"invalid address '{item}': expected NAME=HOST, without a port or a wildcard address");
             }
 
             peers[name] = peers.TryGetValue(name, out MonitorPeer? old)
