@@ -13,6 +13,9 @@ public sealed class TakeoverChecker : IChecker
 
     internal void OnAccepted(NamespaceId id, Epoch seen, Epoch epoch) => _accepted.Add((id, seen, epoch));
 
+    /// <summary>A lock that is broken in the epoch of its grant appears in no map, so its owner can never have written.</summary>
+    internal void OnBroken(NamespaceId id, Epoch epoch) => _accepted.RemoveAll(a => a.Id == id && a.Epoch == epoch);
+
     public IEnumerable<Violation> Check(SimCluster simCluster)
     {
         foreach ((NamespaceId id, Epoch seen, Epoch epoch) in _accepted)

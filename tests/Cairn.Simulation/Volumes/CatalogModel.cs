@@ -147,6 +147,11 @@ internal sealed class CatalogModel
                 $"model {_clock}: client.{process.Number} {command.ActionCase} {command.BeginJob?.Kind} {volume} @{command.Snapshot} "
                 + $"handle {command.Handle}{(command.Force ? " force" : "")} in e{result.Epoch}");
             Apply(process, command, volume, result.Volume?.Snapshot ?? 0, getState);
+            if (command.BreakLock is not null)
+            {
+                _simCluster.Takeovers.OnBroken(new NamespaceId(volume.Pool, VolumeNamespace.GetName(volume.Id)), new Epoch(result.Epoch));
+            }
+
             Changed?.Invoke(process, volume);
         }
         else if (change.Command?.NamespaceAcquire is { } acquire)
