@@ -90,6 +90,19 @@ public sealed class VolumeCatalogTests
         Ok(_world.Remove("v"));
     }
 
+    /// <summary>A process that closes each handle before its next heartbeat is due sends none.</summary>
+    [Fact]
+    public void A_job_gets_its_whole_timeout_however_long_its_process_has_been_silent()
+    {
+        Ok(_world.Open("v", Guest, writable: false));
+        _world.Advance(20);
+        Ok(_world.Begin("v", VolumeJobKind.Shrink, by: Guest, force: true));
+        _world.Advance(6);
+        Assert.Contains(_world["v"].LiveHandles, static h => h.RunsJob);
+        _world.Advance(2);
+        Assert.DoesNotContain(_world["v"].LiveHandles, static h => h.RunsJob);
+    }
+
     [Fact]
     public void Many_processes_of_one_client_expire_in_several_entries_without_delaying_other_clients()
     {

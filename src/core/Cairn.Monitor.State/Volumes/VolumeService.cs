@@ -34,6 +34,10 @@ public sealed class VolumeService
     private const int MaxHeartbeatBytes = 1 << 20;
 
     private readonly SortedDictionary<VolumeSession, (long SeenMs, Dictionary<VolumeKey, string> Waits)> _sessions = [];
+
+    /// <summary>The numbers of the handles that ran jobs at the last evaluation.</summary>
+    private ILookup<VolumeSession, ulong> _jobs = Array.Empty<ulong>().ToLookup(static _ => default(VolumeSession));
+
     private long _lastTickMs = long.MinValue / 2;
 
     /// <summary>Whether the leader answers the command by itself.</summary>
@@ -133,20 +137,23 @@ public sealed class VolumeService
             _sessions.Remove(ended);
         }
 
-        HashSet<VolumeSession> runners =
-        [
-            .. state.Volumes.Pools.Values.SelectMany(static p => p.Unsettled.SelectMany(id => p.Volumes[id].LiveHandles))
-                .Where(static h => h.RunsJob).Select(VolumeSession.Of),
-        ];
+        ILookup<VolumeSession, ulong> previousJobs = _jobs;
+        _jobs = state.Volumes.Pools.Values.SelectMany(static p => p.Unsettled.SelectMany(id => p.Volumes[id].LiveHandles))
+            .Where(static h => h.RunsJob).ToLookup(VolumeSession.Of, static h => h.Number);
         List<Change> changes = CatalogLoader.CanEnable(state.Map!, state.ActiveFeatureLevel, state.GetOsdRecord)
             ? [new Change { CatalogEnable = new CatalogEnable() }]
             : [];
         Dictionary<string, int> expiring = [];
         foreach ((VolumeSession session, var volumes) in state.Volumes.Sessions)
         {
-            _sessions.TryAdd(session, (nowMs, []));
+            // Starting a job is a sign of life. A process whose earlier handles were short-lived has had no reason to send heartbeats.
+            if (!_sessions.TryAdd(session, (nowMs, [])) && _jobs[session].Except(previousJobs[session]).Any())
+            {
+                _sessions[session] = _sessions[session] with { SeenMs = nowMs };
+            }
+
             long silentMs = nowMs - _sessions[session].SeenMs;
-            if (silentMs > (runners.Contains(session) ? JobTimeoutMs : SessionTimeoutMs)
+            if (silentMs > (_jobs.Contains(session) ? JobTimeoutMs : SessionTimeoutMs)
                 && expiring.GetValueOrDefault(session.Entity) is < MaxExpiriesPerTick and var count)
             {
                 expiring[session.Entity] = count + volumes.Count;
