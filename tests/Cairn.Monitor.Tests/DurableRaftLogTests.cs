@@ -75,6 +75,20 @@ public sealed class DurableRaftLogTests : IDisposable
         Assert.Equal(0, raftLog.Version);
     }
 
+    /// <summary>Otherwise a monitor with the lost history would append the entries of restored monitors to its own.</summary>
+    [Fact]
+    public async Task Copies_of_a_log_do_not_continue_with_the_same_term()
+    {
+        HashSet<long> terms = [];
+        for (int copy = 0; copy < 3; copy++)
+        {
+            await using DurableRaftLog log = await OpenAsync(_directory.CreateSubdirectory($"copy{copy}"));
+            terms.Add(await ((IPersistentState)log).IncrementTermAsync(ClusterMemberId.FromEndPoint(new IPEndPoint(0, 1))));
+        }
+
+        Assert.InRange(terms.Count, 2, 3);
+    }
+
     /// <summary>A leader starts a membership change only after applying all earlier entries.</summary>
     [Fact]
     public async Task Entries_before_a_membership_change_are_committed_even_after_a_restart()

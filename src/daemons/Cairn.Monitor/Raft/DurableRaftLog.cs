@@ -20,6 +20,8 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     /// </summary>
     public const int MembershipChangeCommandId = 1;
 
+    private const int MaxSkippedTerms = 1 << 16;
+
     // Only one caller at a time can await the base class's flush. Also, a flush that began before entries were overwritten must not report
     // the overwrite as complete.
     private readonly SemaphoreSlim _flushLock = new(1);
@@ -28,6 +30,7 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     private volatile bool _isLeader;
     private volatile bool _hasLeader;
     private volatile bool _hasDiverged;
+    private bool _hasSkippedTerms;
     private volatile IReadOnlySet<ClusterMemberId>? _candidates;
     private volatile IReadOnlySet<ClusterMemberId> _deniedCandidates = new HashSet<ClusterMemberId>();
     private long _forfeitedTerm = -1;
@@ -130,9 +133,22 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     async ValueTask<long> IPersistentState.IncrementTermAsync(ClusterMemberId member, CancellationToken token)
     {
         bool canWin = CanBecomeLeader();
+        await SkipTermsOnceAsync(token);
         long term = await IncrementTermAsync(this, member, token);
         Volatile.Write(ref _forfeitedTerm, canWin ? -1 : term);
         return term;
+    }
+
+    /// <summary>
+    /// Skips a random number of terms before this process first becomes a candidate. Raft takes two entries with the same index and term
+    /// to be the same, so monitors that are restored from snapshots of their hosts must not reuse the terms of the history they have lost.
+    /// </summary>
+    public ValueTask SkipTermsOnceAsync(CancellationToken token)
+    {
+        IPersistentState raft = this;
+        return Interlocked.Exchange(ref _hasSkippedTerms, true)
+            ? ValueTask.CompletedTask
+            : raft.UpdateTermAsync(raft.Term + Random.Shared.Next(1, MaxSkippedTerms), resetLastVote: true, token);
     }
 
     /// <summary>

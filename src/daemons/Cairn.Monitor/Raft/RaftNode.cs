@@ -126,8 +126,7 @@ internal sealed class RaftNode : IAsyncDisposable
         {
             // A single monitor becomes the leader without an election. It needs a new term, or its entries could be mistaken for an earlier
             // leader's.
-            IPersistentState raft = log;
-            await raft.UpdateTermAsync(raft.Term + 1, resetLastVote: true, cancellationToken);
+            await log.SkipTermsOnceAsync(cancellationToken);
         }
 
         (int lower, int upper) = settings.GetElectionTimeoutRange(members);

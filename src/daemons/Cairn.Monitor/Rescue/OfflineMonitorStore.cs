@@ -58,8 +58,8 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
     {
         string staged = DataDirectoryReplacer.GetScratchPath(directory, "made");
         long index = Math.Max(Index + 1, state.Epoch.Value * MaxEntriesPerEpoch);
-        // No old monitor's term is this high, because elections do not happen every second.
-        long term = Math.Max(Term + 1, now.ToUnixTimeSeconds());
+        // No old monitor's term is this high, because terms grow by less than one per microsecond, even though each process skips some.
+        long term = Math.Max(Term + 1, now.ToUnixTimeMilliseconds() * 1000);
         await MonitorStateMachine.WriteSnapshotAsync(staged, state, index, term, cancellationToken);
         await using (MonitorStateMachine machine = await MonitorStateMachine.OpenAsync(staged, cancellationToken))
         await using (DurableRaftLog log = await DurableRaftLog.OpenAsync(staged, machine, cancellationToken))
