@@ -236,6 +236,16 @@ public sealed class RevocationListTests
         Assert.DoesNotContain(_world.Events, static e => e.Message.Contains("hunter", StringComparison.Ordinal));
     }
 
+    [Fact]
+    public void A_token_in_place_of_a_name_is_refused_and_not_logged()
+    {
+        string secret = new('s', 100);
+        Command remove = new() { AuthRemove = new() { Entity = $"cairn1.{secret}" } };
+        ChangeResult result = _world.Command(remove);
+        Assert.Equal(ErrorCode.InvalidName, result.Code);
+        Assert.DoesNotContain("sss", result.Message + Records.CommandFormatter.Format(remove, _world.State), StringComparison.Ordinal);
+    }
+
     private ChangeResult Issue(ulong keyId, bool keepsOld) =>
         _world.Command(new Command { AuthIssue = new() { Certificate = new() { Entity = Web, KeyId = keyId }, KeepExisting = keepsOld } });
 

@@ -66,6 +66,20 @@ public sealed class SafetyTests
     }
 
     [Fact]
+    public void The_OSDs_that_a_PG_is_moving_to_cannot_stop_together()
+    {
+        World world = World.WithOsds(6);
+        world.CreatePool("p", pgNum: 1);
+        ReportAll(world);
+        PgView view = Assert.Single(GetViews(world));
+        OsdId[] targets = [.. Enumerable.Range(0, 6).Select(static o => new OsdId(o)).Except(view.Mapping.Acting)];
+        PgView moving = view with { Mapping = view.Mapping with { Up = [.. targets] } };
+
+        Assert.Null(OkToStopChecker.Check(world.Map, targets[..1], [moving]).Reason);
+        Assert.Equal(ErrorCode.UnsafeToStop, OkToStopChecker.Check(world.Map, targets[..2], [moving]).Code);
+    }
+
+    [Fact]
     public void No_up_OSD_can_stop_while_a_PG_is_inactive()
     {
         World world = World.WithOsds(4);

@@ -107,6 +107,16 @@ public sealed class OperationTests
     }
 
     [Fact]
+    public void A_host_whose_OSD_is_down_does_not_enter_maintenance_if_it_could_not_stop_after_coming_back()
+    {
+        OperationWorld cluster = new(3);
+        Assert.Null(cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 0 }, Maintenance = true } })[0].Code);
+        cluster.World.MarkDown(1);
+        Command enter = new() { OsdMaintenance = new() { Osds = { 1 }, Maintenance = true } };
+        ResultAssert.Is(ErrorCode.UnsafeToStop, cluster.Submit(enter)[0], "host0");
+    }
+
+    [Fact]
     public void An_OSD_that_joins_a_host_in_maintenance_is_in_maintenance()
     {
         OperationWorld cluster = new(4);

@@ -55,6 +55,13 @@ internal static partial class AuthHandler
                 ErrorCode.Refused, $"cannot remove {command.Entity}: it is needed to manage other clients' capabilities");
         }
 
+        // The argument is not repeated in the message, because it may be a token.
+        if (draft.FeatureLevel >= FeatureGates.Administration && !ClientNamePattern().IsMatch(command.Entity))
+        {
+            return ChangeResult.Invalid(
+                ErrorCode.InvalidName, "invalid client name: expected client.NAME; to revoke a token, see 'cairn auth revoke --help'");
+        }
+
         if (draft.FeatureLevel >= FeatureGates.Administration && !command.Confirm
             && KeyRevocationHandler.ListOpenVolumes(draft, command.Entity) is { } open)
         {

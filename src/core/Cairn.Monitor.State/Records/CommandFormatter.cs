@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.RegularExpressions;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
@@ -13,7 +14,7 @@ namespace Cairn.Monitor.State.Records;
 /// Formats commands approximately as an administrator types them, for reading and searching the cluster log. Every command can be
 /// formatted, whatever it contains; long values are omitted.
 /// </summary>
-public static class CommandFormatter
+public static partial class CommandFormatter
 {
     private const int MaxListed = 64; // The OSDs of a large host.
 
@@ -25,6 +26,7 @@ public static class CommandFormatter
     public static string Format(Command command, MonitorState state)
     {
         string text = Volumes.VolumeCommandFormatter.Format(command, state) ?? FormatUntruncated(command, state.Map);
+        text = JoinTokenPattern().Replace(text, "cairn1.***");
         int maxLength = ClusterLogRecorder.GetMaxLength(command);
         return text.Length <= maxLength
             ? text
@@ -169,4 +171,8 @@ public static class CommandFormatter
         T[] all = [.. items];
         return string.Join(' ', all.Take(MaxListed)) + (all.Length > MaxListed ? $" and {all.Length - MaxListed} more" : "");
     }
+
+    /// <summary>A join token that was pasted in place of a name. Anyone who can read the log could redeem it.</summary>
+    [GeneratedRegex(@"cairn1\.[\w-]{40,}")]
+    private static partial Regex JoinTokenPattern();
 }

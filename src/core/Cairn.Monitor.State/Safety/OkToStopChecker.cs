@@ -34,6 +34,10 @@ public static class OkToStopChecker
                 affected.Add(
                     $"pg {view.Pg} ({view.State}) would have {remaining} complete {replicas} left, but its pool's min_size is {min}");
             }
+            else if (CheckPlacement(map, view.Pg, view.Mapping.Up, stopping, stopping) is { } problem)
+            {
+                affected.Add(problem); // The permission to stop outlasts the backfill.
+            }
         }
 
         return affected.Count > 0
@@ -47,6 +51,14 @@ public static class OkToStopChecker
                 [.. inactive])
             : SafetyVerdict.Safe;
     }
+
+    /// <summary>Checks the OSDs that a PG will have, if they include one of the <paramref name="requested"/> ones.</summary>
+    /// <returns>The problem, or null.</returns>
+    internal static string? CheckPlacement(OsdMap map, PgId pg, IEnumerable<OsdId> placed, OsdId[] requested, OsdId[] stopping) =>
+        placed.Any(requested.Contains) && placed.Count(o => o.IsValid && !stopping.Contains(o)) is var remaining
+        && map.Pools[pg.Pool].MinSize is var min && remaining < min
+            ? $"pg {pg} would be mapped to only {remaining} OSD(s) that keep running, but its pool's min_size is {min}"
+            : null;
 
     /// <returns>The number of complete replicas that would remain, or null if none of this PG's OSDs is stopping.</returns>
     private static int? CountRemainingReplicas(PgView view, OsdId[] stopping) => view.Mapping.Acting.Any(stopping.Contains)

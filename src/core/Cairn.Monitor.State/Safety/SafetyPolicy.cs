@@ -237,10 +237,24 @@ public static class SafetyPolicy
         command.AlreadyInMaintenance.AddRange(state.InMaintenance.Select(static osd => osd.Value));
         IEnumerable<OsdId> onHosts = OsdHostResolver.GetCrushHosts(map, osds)
             .SelectMany(host => map.Crush.Tree.GetDevicesUnder(map.Crush.Tree.FindBucket(host)!.Id)).Select(static id => new OsdId(id));
-        SafetyVerdict verdict = CheckOkToStop(state, [.. osds.Union(onHosts)], [.. seen.GetColocatedMonitors(map, osds)], seen);
-        return verdict.Reason is null ? null : ChangeResult.Refused(
+        OsdId[] requested = [.. osds.Union(onHosts)];
+        SafetyVerdict verdict = CheckOkToStop(state, requested, [.. seen.GetColocatedMonitors(map, osds)], seen);
+        return (verdict.Reason ?? CheckReturn(state, requested)) is not { } reason ? null : ChangeResult.Refused(
             verdict.Code == ErrorCode.PgUnavailable ? ErrorCode.PgUnavailable : ErrorCode.UnsafeToStop,
-            $"{verdict.Reason}. Nothing was changed; use --force to enter maintenance mode anyway");
+            $"{reason}. Nothing was changed; use --force to enter maintenance mode anyway");
+    }
+
+    /// <summary>An OSD that is down may come back, and its host would still have the permission to stop it.</summary>
+    /// <returns>The problem, or null.</returns>
+    private static string? CheckReturn(MonitorState state, OsdId[] requested)
+    {
+        OsdMap map = state.Map!;
+        (OsdId[] inMaintenance, OsdId[] leaving) = ([.. state.InMaintenance.Except(requested)], [.. state.Operations.GetStopping(map)]);
+        (OsdId[] down, OsdId[] stopping) = ([.. requested.Where(o => !map.IsUp(o))], [.. requested, .. inMaintenance, .. leaving]);
+        Func<PgId, OsdId[]> place = GetEventualPlacement(map);
+        return map.EnumeratePgs().TakeWhile(_ => down.Length > 0)
+            .Select(pg => OkToStopChecker.CheckPlacement(map, pg, place(pg), down, stopping))
+            .FirstOrDefault(static p => p is not null) is { } problem ? problem + FormatStopping(map, inMaintenance, leaving) : null;
     }
 
     private static ChangeResult? CheckMonitorRemoval(MonitorState state, string name, ClusterObservation seen)
