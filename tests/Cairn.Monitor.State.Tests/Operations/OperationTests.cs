@@ -116,6 +116,25 @@ public sealed class OperationTests
         ResultAssert.Is(ErrorCode.UnsafeToStop, cluster.Submit(enter)[0], "host0");
     }
 
+    /// <summary>It is marked in again when it boots, and its PGs move back.</summary>
+    [Theory]
+    [InlineData(0, 1)]
+    [InlineData(1, 0)]
+    public void An_OSD_that_was_marked_out_automatically_counts_for_maintenance(int first, int second)
+    {
+        OperationWorld cluster = new(4);
+        cluster.World.MarkDown(1);
+        cluster.World.Apply(new Change
+        {
+            OsdMarkOut = Liveness.AutoOutPolicy.Evaluate(cluster.World.State, new(), cluster.World.NowMs + 3_600_000, long.MaxValue)[0],
+        });
+        cluster.Settle();
+        Assert.True(cluster.World.Osd(1).AutoOut);
+        Assert.Null(cluster.Submit(new Command { OsdMaintenance = new() { Osds = { first }, Maintenance = true } })[0].Code);
+        Command enter = new() { OsdMaintenance = new() { Osds = { second }, Maintenance = true } };
+        ResultAssert.Is(ErrorCode.UnsafeToStop, cluster.Submit(enter)[0], $"host{first}");
+    }
+
     [Fact]
     public void An_OSD_that_joins_a_host_in_maintenance_is_in_maintenance()
     {

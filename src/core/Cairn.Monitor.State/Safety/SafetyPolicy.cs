@@ -244,16 +244,23 @@ public static class SafetyPolicy
             $"{reason}. Nothing was changed; use --force to enter maintenance mode anyway");
     }
 
-    /// <summary>An OSD that is down may come back, and its host would still have the permission to stop it.</summary>
+    /// <summary>
+    /// An OSD that is down may come back, and be marked in if it was marked out automatically. Its host would still be allowed to stop it.
+    /// </summary>
     /// <returns>The problem, or null.</returns>
     private static string? CheckReturn(MonitorState state, OsdId[] requested)
     {
         OsdMap map = state.Map!;
         (OsdId[] inMaintenance, OsdId[] leaving) = ([.. state.InMaintenance.Except(requested)], [.. state.Operations.GetStopping(map)]);
-        (OsdId[] down, OsdId[] stopping) = ([.. requested.Where(o => !map.IsUp(o))], [.. requested, .. inMaintenance, .. leaving]);
-        Func<PgId, OsdId[]> place = GetEventualPlacement(map);
-        return map.EnumeratePgs().TakeWhile(_ => down.Length > 0)
-            .Select(pg => OkToStopChecker.CheckPlacement(map, pg, place(pg), down, stopping))
+        OsdId[] stopping = [.. requested, .. inMaintenance, .. leaving];
+        OsdMap markedIn = map with
+        {
+            Osds = [.. map.Osds.Select(
+                (o, id) => o is { AutoOut: true } && stopping.Contains(new OsdId(id)) ? o with { Weight = OsdState.FullWeight } : o)],
+        };
+        Func<PgId, OsdId[]> place = GetEventualPlacement(markedIn);
+        return (stopping.All(markedIn.IsUp) && markedIn.Osds.SequenceEqual(map.Osds) ? [] : map.EnumeratePgs())
+            .Select(pg => OkToStopChecker.CheckPlacement(map, pg, place(pg), requested, stopping))
             .FirstOrDefault(static p => p is not null) is { } problem ? problem + FormatStopping(map, inMaintenance, leaving) : null;
     }
 
