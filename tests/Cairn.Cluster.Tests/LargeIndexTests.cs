@@ -3,7 +3,7 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
-/// <summary>Tests OSDs whose indexes outgrow their memory budget, spill to disk, and are compacted both in memory and on disk.</summary>
+/// <summary>Tests OSDs whose indexes outgrow their caches, and whose runs are merged meanwhile.</summary>
 public sealed class LargeIndexTests
 {
     private const int Osds = 2;
@@ -13,14 +13,14 @@ public sealed class LargeIndexTests
     [Fact]
     public async Task An_index_that_outgrows_its_memory_loses_nothing_during_compaction_and_an_OSD_crash()
     {
-        // Use separate files, so that the names of the index's spill files are visible.
+        // Use separate files, so that the names of the index's tables are visible.
         await using TestCluster cluster = await TestCluster.StartAsync(
             mons: 1, osds: Osds, "osd_memory_target=128MiB", "osd_store_separate_files=true");
         await cluster.CreatePoolAsync("data", size: Osds);
         await using CairnClient client = await cluster.ConnectAsync();
         var objects = new SmallObjectSet(await client.OpenPoolAsync("data"), Objects);
 
-        // Write in batches, each twice, so that obsolete ranges of the index's log alternate with live ones.
+        // Write in batches, each twice, so that obsolete records alternate with live ones.
         foreach (int[] batch in objects.All.Chunk(Objects / 8))
         {
             await objects.WriteAsync(batch);
@@ -38,7 +38,7 @@ public sealed class LargeIndexTests
 
         // The faster the host, the fewer writes reach the index, because a later write replaces them before a checkpoint.
         int[][] parts = [.. objects.All.Chunk(Objects / 8)];
-        for (int part = 0; GetOldestSpillFile(cluster, osd: 0) <= 0; part++)
+        for (int part = 0; GetOldestTable(cluster, osd: 0) <= 2; part++)
         {
             Assert.True(part < MorePartsMax, "the index did not outgrow its memory, or was not compacted");
             await objects.WriteAsync(parts[part % parts.Length]);
@@ -57,12 +57,10 @@ public sealed class LargeIndexTests
         }
     }
 
-    /// <summary>
-    /// Returns the number of the first spill file, or a negative number if there is none. Earlier files were deleted by compaction.
-    /// </summary>
-    private static int GetOldestSpillFile(TestCluster cluster, int osd) =>
-        Directory.EnumerateFiles(Path.Combine(cluster.DataDirectory, $"osd.{osd}"), "spill.*", SearchOption.AllDirectories)
-            .Select(static file => int.Parse(Path.GetExtension(file)[1..]))
+    /// <summary>Returns the number of the first table, or a negative number if there is none. Merges deleted the earlier ones.</summary>
+    private static int GetOldestTable(TestCluster cluster, int osd) =>
+        Directory.EnumerateFiles(Path.Combine(cluster.DataDirectory, $"osd.{osd}"), "*.run", SearchOption.AllDirectories)
+            .Select(static file => Convert.ToInt32(Path.GetFileNameWithoutExtension(file), 16))
             .DefaultIfEmpty(-1)
             .Min();
 

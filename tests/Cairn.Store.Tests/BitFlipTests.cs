@@ -18,7 +18,7 @@ public sealed class BitFlipTests
         TemporaryStore.Small with
         {
             MaxWalBytes = 1 << 20, MaxStagedBytes = 256 << 10, WalFileBytes = 256 << 10,
-            IndexMemoryBytes = 8 << 20, IndexPool = new IndexPool(),
+            IndexMemoryBytes = 8 << 20, IndexPool = new IndexCache.Pool(),
         };
 
     [Fact]

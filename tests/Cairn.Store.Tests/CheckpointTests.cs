@@ -117,70 +117,14 @@ public sealed class CheckpointTests
         var storage = new FaultStorage();
         ObjectStore.Create(storage, TemporaryStore.Identity, TemporaryStore.Small);
         using EngineContext engine = StoreLoader.Load(storage, TemporaryStore.Small);
-        Onode onode = engine.Catalog.CreateOnode(engine.Catalog.CreateCollection(Pg), new ObjectId(1, "", "a"));
+        Onode onode = engine.Catalog.CreateOnode(engine.Catalog.Collections.Create(Pg), new ObjectId(1, "", "a"));
         onode.Size = 1;
         engine.Catalog.FreezeForCheckpoint();
         engine.Catalog.MarkDirty(onode);
         onode.Size = 2;
         engine.Catalog.FlushFrozenEntries(int.MaxValue);
-        engine.Index.SortFrozenKeys();
-        using var writer = new IndexRunWriter(storage, run: 1);
-        engine.Index.WriteFrozenRecords(writer, int.MaxValue);
-        using var records = new IndexRunMerger(storage, [writer.Finish()]);
-        var sizes = new List<ulong>();
-        while (records.MoveNext())
-        {
-            if (records.Key.Kind == IndexRecordKind.Onode)
-            {
-                sizes.Add(OnodeCodec.Decode(records.Key.Owner, records.Value, _ => onode.Collection).Size);
-            }
-        }
-
-        Assert.Equal([1UL], sizes);
-    }
-
-    /// <summary>A merge rewrites all runs, so it is the first operation to hit a full disk.</summary>
-    [Fact]
-    public void Runs_are_unchanged_while_the_disk_has_no_space_to_merge_them()
-    {
-        var storage = new FaultStorage();
-        ObjectStore.Create(storage, TemporaryStore.Identity, TemporaryStore.Small);
-        using EngineContext engine = StoreLoader.Load(storage, TemporaryStore.Small);
-        IndexRun[] runs = [WriteRun(storage, 1), WriteRun(storage, 2)];
-        engine.PublishManifest(engine.Manifest with { Runs = runs });
-        IReadOnlyList<string> files = storage.List("index");
-        using var merge = new IndexRunCompactor(engine, new IndexRunIdAllocator(3));
-        storage.Fault = static (call, _) =>
-        {
-            if (call == DiskCall.Write)
-            {
-                throw new DiskFullException("injected");
-            }
-        };
-        Merge(merge);
-        Assert.Equal(runs, engine.Manifest.Runs);
-        Assert.Equal(files, storage.List("index"));
-
-        storage.Fault = null;
-        engine.PublishManifest(engine.Manifest with { Checkpoint = engine.Manifest.Checkpoint + 1 });
-        Merge(merge);
-        Assert.Single(engine.Manifest.Runs);
-    }
-
-    private static void Merge(IndexRunCompactor merge)
-    {
-        do
-        {
-            merge.RunMergeStep();
-        }
-        while (merge.IsInProgress);
-    }
-
-    private static IndexRun WriteRun(FaultStorage storage, ulong id)
-    {
-        using var writer = new IndexRunWriter(storage, id);
-        writer.Add(new IndexKey(id, 0, IndexRecordKind.Onode), [1], isTombstone: false);
-        return writer.Finish();
+        Assert.True(engine.Index.Frozen!.TryGet(onode.GetKey(new RecordKey()), out ReadOnlySpan<byte> frozen));
+        Assert.Equal(1UL, OnodeCodec.DecodeStat(frozen, out _).Size);
     }
 
     private static SetMeta SetNumber(byte number) => new("n", new[] { number });

@@ -81,20 +81,20 @@ public sealed class DestagerTests
         ObjectStore.Create(storage, TemporaryStore.Identity, TemporaryStore.Small);
         using EngineContext engine = StoreLoader.Load(storage, TemporaryStore.Small, destage: false);
         using var destager = new Destager(engine);
-        Onode onode = engine.Catalog.CreateOnode(engine.Catalog.CreateCollection(Pg), Id);
+        Onode onode = engine.Catalog.CreateOnode(engine.Catalog.Collections.Create(Pg), Id);
         int slot = engine.Segments.TryAcquireForWal()!.Slot;
         Stage(1).SetLocation(slot, 8192);
         StagedBlob inFlight = Stage(2);
         int events = storage.EventCount;
 
         Assert.True(destager.Run(sequence: 1, static () => false));
-        Extent[] extents = onode.FirstChunk.Extents.ToArray();
+        Extent[] extents = engine.Catalog.FindChunk(onode, 0)!.Extents.ToArray();
         Assert.Equal((true, slot, 8192), (extents[0].IsStored, extents[0].Slot, extents[0].Position));
         Assert.Equal((true, inFlight.Id), (extents[1].IsStaged, extents[1].Write));
         Assert.Equal(events, storage.EventCount);
 
         Assert.True(destager.Run(sequence: 2, static () => false));
-        Assert.True(onode.FirstChunk.Extents[1].IsStored);
+        Assert.True(engine.Catalog.FindChunk(onode, 0)!.Extents[1].IsStored);
         Assert.Contains(
             storage.GetEventsAfter(events).OfType<WriteEvent>(), static e => e.Data.AsSpan().IndexOf(CreateBytes(4096, 2)) >= 0);
         Assert.Equal(0, engine.Staging.Count);
@@ -115,7 +115,7 @@ public sealed class DestagerTests
         ObjectStore.Create(storage, TemporaryStore.Identity, TemporaryStore.Small);
         using EngineContext engine = StoreLoader.Load(storage, TemporaryStore.Small, destage: false);
         var inPlaceDestager = new InPlaceDestager(engine);
-        Collection collection = engine.Catalog.CreateCollection(Pg);
+        Collection collection = engine.Catalog.Collections.Create(Pg);
         int slot = engine.Segments.TryAcquireForWal()!.Slot;
         Write(1, Id, 0).SetLocation(slot, 4096);
         Write(2, GetObjectId(0), 0).SetLocation(slot, 8192);
@@ -129,9 +129,9 @@ public sealed class DestagerTests
 
         engine.Sequence = 1000;
         inPlaceDestager.DestageDurableWrites();
-        Extent extent = Assert.Single(engine.Catalog.Find(collection, Id)!.FirstChunk.Extents.ToArray());
+        Extent extent = Assert.Single(engine.GetFirstExtents(Pg, Id));
         Assert.Equal((true, slot, 4096), (extent.IsStored, extent.Slot, extent.Position));
-        Assert.All(engine.Catalog.Find(collection, GetObjectId(0))!.FirstChunk.Extents.ToArray(), static e => Assert.True(e.IsStaged));
+        Assert.All(engine.GetFirstExtents(Pg, GetObjectId(0)), static e => Assert.True(e.IsStaged));
         Assert.Equal((4, 2UL, 4UL), (engine.Staging.Count, engine.Staging.OldestSequence, engine.Staging.NextCandidate!.Id.Sequence));
 
         StagedBlob Write(ulong sequence, ObjectId id, int offset)

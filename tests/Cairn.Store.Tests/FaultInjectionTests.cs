@@ -2,8 +2,10 @@ using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Store.Catalog;
 using Cairn.Store.Devices;
 using Cairn.Store.Engine;
+using Cairn.Store.Extents;
 using Cairn.Store.Index;
 using Cairn.Store.Tests.Faults;
 using Cairn.Store.Tests.Model;
@@ -185,11 +187,11 @@ public sealed class FaultInjectionTests
         await store.DisposeAsync();
         EngineContext engine = StoreLoader.Load(storage, Options);
         ulong uid = engine.Catalog.Find(engine.Catalog.Find(Pg)!, Id)!.Uid;
-        engine.Index.Delete(new IndexKey(uid, 1, IndexRecordKind.Chunk)); // The transaction hits this missing record halfway through.
+        engine.Index.Delete(new RecordKey().Chunk(new ChunkId(uid, 1))); // The transaction needs this record.
 
         store = ObjectStore.Start(engine);
         StoreTransaction broken = new StoreTransaction().Add(new SetMeta("n", new byte[1])).Add(new TruncateData(Id, 0));
-        await Assert.ThrowsAsync<InvariantException>(() => store.SubmitAsync(Pg, broken, CancellationToken.None).AsTask());
+        await Assert.ThrowsAsync<StoreFailedException>(() => store.SubmitAsync(Pg, broken, CancellationToken.None).AsTask());
         await Assert.ThrowsAsync<StoreFailedException>(() => Write(store, 1));
         await store.DisposeAsync();
         store = ObjectStore.Open(storage, Options);

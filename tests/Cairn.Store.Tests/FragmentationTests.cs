@@ -52,22 +52,4 @@ public sealed class FragmentationTests
         Assert.True(read!.Memory.Span.SequenceEqual(data.AsSpan(4096, 1024)));
         await store.DisposeAsync();
     }
-
-    [Fact]
-    public void The_index_returns_the_latest_value_of_a_record_that_outgrows_a_page_and_shrinks()
-    {
-        var key = new IndexKey(1, 0, IndexRecordKind.Onode);
-        using var records = new IndexTable(new FaultStorage(), 8 << 20, recordsExpected: 0);
-        int[] lengths = [100, IndexTable.MaxValueBytes + 1, 200, IndexTable.MaxValueBytes + 2];
-        foreach (int length in lengths)
-        {
-            records.Put(key, new byte[length], isNew: records.Count == 0);
-            Assert.True(records.TryGet(key, out ReadOnlySpan<byte> value));
-            Assert.Equal(length, value.Length);
-        }
-
-        records.Delete(key);
-        Assert.False(records.TryGet(key, out _));
-        Assert.Equal(0, records.Count);
-    }
 }

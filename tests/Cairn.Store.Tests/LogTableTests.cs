@@ -15,13 +15,12 @@ public sealed class LogTableTests : IDisposable
     private readonly EngineContext _engine;
     private readonly Collection _collection;
     private readonly SortedDictionary<Eversion, byte[]> _model = [];
-    private readonly List<IndexRun> _runs = [];
 
     public LogTableTests()
     {
         ObjectStore.Create(_storage, TemporaryStore.Identity, TemporaryStore.Small);
         _engine = StoreLoader.Load(_storage, TemporaryStore.Small);
-        _collection = _engine.Catalog.CreateCollection(new PgId(1, 0));
+        _collection = _engine.Catalog.Collections.Create(new PgId(1, 0));
     }
 
     public void Dispose() => _engine.Dispose();
@@ -44,20 +43,13 @@ public sealed class LogTableTests : IDisposable
                 ApplyRandomChanges(random, random.Next(4));
             }
 
-            _engine.Index.SortFrozenKeys();
-            using var writer = new IndexRunWriter(_storage, run: (ulong)checkpoint + 1);
-            while (_engine.Index.WriteFrozenRecords(writer, 1))
-            {
-                ApplyRandomChanges(random, random.Next(4));
-            }
-
-            _runs.Add(writer.Finish());
-            _engine.Index.Unfreeze();
+            ApplyRandomChanges(random, random.Next(20));
+            _engine.WriteFrozenRun();
             Assert.Equal(frozen, FormatEntries(ReadRuns()));
         }
 
-        _engine.Catalog.RemoveCollection(_collection);
-        Assert.Equal(0, _engine.Index.Count); // No block is leaked.
+        _engine.Catalog.Collections.Remove(_collection);
+        Assert.Empty(_engine.ListRecords(RecordKind.Log)); // No block is leaked.
     }
 
     [Fact]
@@ -72,8 +64,8 @@ public sealed class LogTableTests : IDisposable
             }
         }
 
-        Assert.Equal(3000, _engine.Catalog.ListLog(_collection).Count);
-        Assert.InRange(_engine.Index.Count, 50, 70);
+        Assert.Equal(3000, _engine.Catalog.Log.List(_collection).Count);
+        Assert.InRange(_engine.ListRecords(RecordKind.Log).Count, 50, 70);
     }
 
     [Fact]
@@ -93,9 +85,9 @@ public sealed class LogTableTests : IDisposable
             }
         }
 
-        Write(20_000);
+        Write(1_000_000); // The index's cache allocates its pages when it first uses them.
         long least = long.MaxValue;
-        for (int i = 0; i < 3; i++) // FASTER allocates a new 2 MiB page in at most one iteration.
+        for (int i = 0; i < 3; i++)
         {
             long before = GC.GetAllocatedBytesForCurrentThread();
             Write(5000);
@@ -139,7 +131,7 @@ public sealed class LogTableTests : IDisposable
             }
         }
 
-        Assert.Equal(FormatEntries(_model), FormatEntries(_engine.Catalog.ListLog(_collection)));
+        Assert.Equal(FormatEntries(_model), FormatEntries(_engine.Catalog.Log.List(_collection)));
 
         void Set(Eversion version, int bytes)
         {
@@ -152,21 +144,10 @@ public sealed class LogTableTests : IDisposable
 
     private List<KeyValuePair<Eversion, byte[]>> ReadRuns()
     {
-        using var records = new IndexRunMerger(_storage, _runs);
-        var blocks = new Collection(_collection.Id, _collection.Pg);
-        var entries = new List<KeyValuePair<Eversion, byte[]>>();
-        while (records.MoveNext())
-        {
-            if (records.Key.Kind == IndexRecordKind.Log && !records.IsTombstone)
-            {
-                LogTable.Load(blocks, records.Key.Owner, records.Value);
-                LogTableBlock.ReadEntries(records.Value, entries);
-            }
-        }
-
-        LogTable.EndLoad(blocks);
-        Assert.All(blocks.Log.Zip(blocks.Log.Skip(1)), static b => Assert.True(b.First.Last < b.Second.First));
-        return [.. entries.OrderBy(static e => e.Key)];
+        using EngineContext restarted = StoreLoader.Load(_storage.Copy(), TemporaryStore.Small);
+        Collection loaded = restarted.Catalog.Find(_collection.Pg)!;
+        Assert.All(loaded.Log.Zip(loaded.Log.Skip(1)), static b => Assert.True(b.First.Last < b.Second.First));
+        return restarted.Catalog.Log.List(loaded);
     }
 
     private static string[] FormatEntries(IEnumerable<KeyValuePair<Eversion, byte[]>> entries) =>

@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Store.Catalog;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
 using Cairn.Store.Maintenance;
@@ -69,7 +70,8 @@ public sealed class SegmentCleanerTests
         FaultStorage storage = await CreateFragmentedStore();
         using EngineContext engine = StoreLoader.Load(storage, Options);
         ExhaustSegmentsOnFirstRead(storage, engine, AppendStream.Clean);
-        using var segmentCleaner = new SegmentCleaner(engine);
+        using var mover = new ExtentMover(engine, AppendStream.Clean);
+        using var segmentCleaner = new SegmentCleaner(engine, mover);
         segmentCleaner.Run();
         Assert.All(engine.Segments.All, static s => Assert.Equal(0, s.Pins));
     }
@@ -85,7 +87,8 @@ public sealed class SegmentCleanerTests
         using EngineContext engine = StoreLoader.Load(storage, Options);
         ExhaustSegmentsOnFirstRead(storage, engine, AppendStream.Bulk);
         List<Segment> used = [.. engine.Segments.All.Where(static s => s.LiveBytes > 0)];
-        using var segmentCleaner = new SegmentCleaner(engine);
+        using var mover = new ExtentMover(engine, AppendStream.Clean);
+        using var segmentCleaner = new SegmentCleaner(engine, mover);
         segmentCleaner.Run();
         Assert.Contains(used, static s => s.LiveBytes == 0);
     }
@@ -100,7 +103,8 @@ public sealed class SegmentCleanerTests
             segment.Pending.Add(new PendingAppend(segment, 0, 4096, default, 0));
         }
 
-        using var segmentCleaner = new SegmentCleaner(engine);
+        using var mover = new ExtentMover(engine, AppendStream.Clean);
+        using var segmentCleaner = new SegmentCleaner(engine, mover);
         Assert.False(segmentCleaner.Run());
     }
 
@@ -118,7 +122,8 @@ public sealed class SegmentCleanerTests
                 throw new IOException("injected");
             }
         };
-        using var segmentCleaner = new SegmentCleaner(engine);
+        using var mover = new ExtentMover(engine, AppendStream.Clean);
+        using var segmentCleaner = new SegmentCleaner(engine, mover);
         segmentCleaner.Run();
         storage.Fault = null;
         List<Segment> rewritten = [.. engine.Segments.All.Where(s => corrupt.Contains(SegmentTable.GetFileName(s.Slot)))];
@@ -179,7 +184,7 @@ public sealed class SegmentCleanerTests
     private static Extent GetExtent(FaultStorage storage, ObjectId id)
     {
         using EngineContext engine = StoreLoader.Load(storage.Copy(), Options);
-        Extent extent = Assert.Single(engine.Catalog.Find(engine.Catalog.Find(Pg)!, id)!.FirstChunk.Extents.ToArray());
+        Extent extent = Assert.Single(engine.GetFirstExtents(Pg, id));
         Assert.True(extent.IsStored);
         return extent;
     }

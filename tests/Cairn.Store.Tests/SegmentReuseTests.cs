@@ -122,9 +122,9 @@ public sealed class SegmentReuseTests
         using var segments = new SegmentTable(new FaultStorage(), SegmentBytes, slotCount: 16, otherBytes: 0);
         (Segment segment, int position) = segments.TryAllocate(AppendStream.Bulk, SegmentBytes)!.Value;
         var extent = new Extent(0, 4096, segment.Slot, position, 0, 4096, new uint[1]);
-        segments.AdjustLiveBytes(extent, +1);
+        segments.AdjustLiveBytes(extent.Slot, extent.Length);
         Assert.NotNull(segments.TryAllocate(AppendStream.Bulk, 4096)); // This opens the next segment and seals the first.
-        segments.AdjustLiveBytes(extent, -1);
+        segments.AdjustLiveBytes(extent.Slot, -extent.Length);
 
         int free = segments.FreeSlots;
         segments.MarkDeadSegments(checkpoint: 2);
@@ -141,11 +141,11 @@ public sealed class SegmentReuseTests
         using var segments = new SegmentTable(new FaultStorage(), SegmentBytes, slotCount: 16, otherBytes: 0);
         Segment segment = segments.TryAcquireForWal()!;
         var extent = new Extent(0, 4096, segment.Slot, 4096, 0, 4096, new uint[1]);
-        segments.AdjustLiveBytes(extent, +1);
+        segments.AdjustLiveBytes(extent.Slot, extent.Length);
 
         int free = segments.FreeSlots;
         segments.MarkDeadSegments(checkpoint: 2);
-        segments.AdjustLiveBytes(extent, -1);
+        segments.AdjustLiveBytes(extent.Slot, -extent.Length);
         segments.ReleaseFromWal(segment.Slot, checkpoint: 2);
         Assert.Equal(free, segments.FreeSlots);
         segments.MarkDeadSegments(checkpoint: 3);
@@ -258,7 +258,7 @@ public sealed class SegmentReuseTests
             segments.ReturnSlot(segment, segments.PreallocateFile(segment));
         }
 
-        int needed = segments.SlotsAvailableToCleaner;
+        int needed = 3; // One each for the WAL, destaging and cleaning.
         storage.FreeBytes = 0;
         segments.RefreshAvailableSlots();
         Assert.InRange(segments.FreeSlots, needed, int.MaxValue);

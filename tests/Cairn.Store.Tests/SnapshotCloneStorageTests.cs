@@ -91,8 +91,6 @@ public sealed class SnapshotCloneStorageTests
         store = await directory.OpenAsync();
         Assert.Equal(new[] { Id, other }.Order(), store.ListObjects(Pg, null, 9).Select(static o => o.Id));
         Assert.Equal(CloneCount + 1, ObjectCloneQuery.ListHeadAndClones(store, Pg, Id).Count());
-        Assert.Equal(CloneCount,
-            Enumerable.Range(1, CloneCount).Select(static i => ObjectSortKey.GetLowerBound(Id.AtSnapshot((ulong)i))).Distinct().Count());
         await store.DisposeAsync();
     }
 

@@ -13,8 +13,8 @@ public sealed class StagingTests
         StagedBlob first = buffers.Rent(new StagedWriteId(1, 0), [1, 2, 3]);
         table.Add(first);
         table.Add(buffers.Rent(new StagedWriteId(2, 0), [4]));
-        table.AddReference(first.Id, 7, 0);
-        table.AddReference(first.Id, 7, 1);
+        table.AddReference(first.Id, new ChunkId(7, 0));
+        table.AddReference(first.Id, new ChunkId(7, 1));
         table.RemoveReference(first.Id);
         table.RemoveReference(first.Id);
         table.Drop(table.Oldest!);

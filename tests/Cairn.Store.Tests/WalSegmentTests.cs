@@ -76,7 +76,7 @@ public sealed class WalSegmentTests
 
         await store.DisposeAsync();
         using EngineContext engine = StoreLoader.Load(disk, Options);
-        Extent[] found = engine.Catalog.Find(engine.Catalog.Find(Pg)!, GetObjectId(0))!.FirstChunk.Extents.ToArray();
+        Extent[] found = engine.GetFirstExtents(Pg, GetObjectId(0));
         Assert.Equal(extents, found.Length);
         Assert.All(found, static e => Assert.True(e.IsStored));
     }
@@ -121,7 +121,7 @@ public sealed class WalSegmentTests
         int slot;
         using (EngineContext engine = StoreLoader.Load(disk.Copy(), Options))
         {
-            slot = Assert.Single(engine.Catalog.Find(engine.Catalog.Find(Pg)!, GetObjectId(0))!.FirstChunk.Extents.ToArray()).Slot;
+            slot = Assert.Single(engine.GetFirstExtents(Pg, GetObjectId(0))).Slot;
         }
 
         store = ObjectStore.Open(disk, Options);
@@ -176,7 +176,7 @@ public sealed class WalSegmentTests
         using (EngineContext engine = StoreLoader.Load(disk, Options, destage: true))
         {
             await using var commits = new CommitQueue(engine, static () => { });
-            var checkpointer = new Checkpointer(engine, commits, new IndexRunIdAllocator(engine.Manifest.NextRun));
+            var checkpointer = new Checkpointer(engine, commits);
             checkpointer.Run();
             using var destager = new Destager(engine);
             Assert.True(destager.Run(engine.Sequence, static () => false));

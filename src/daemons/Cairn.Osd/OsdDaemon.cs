@@ -37,6 +37,10 @@ namespace Cairn.Osd;
 /// </summary>
 internal sealed class OsdDaemon : IAsyncDisposable
 {
+    /// <summary>A stall raises SLOW_OPS after this long. A shard that is stuck stops the OSD after at least the second time.</summary>
+    private const int ReportedStallSeconds = 5;
+    private const int StuckSeconds = 30;
+
     /// <summary>The metrics port of osd.0; other OSDs add their ID. The other ports of 10,000 OSDs end just below it.</summary>
     private const int MetricsPort = 26800;
 
@@ -80,6 +84,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private readonly TaskCompletionSource<string> _restartRequired = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource<string> _fatalError = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
+    private volatile int _stalledSeconds;
     private Task _loops = Task.CompletedTask;
     private Task _metricsTask = Task.CompletedTask;
 
@@ -250,7 +255,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             SuperviseAsync(_reports.RunAsync(_stopping.Token)),
             SuperviseAsync(_statsReporter.RunAsync(_stopping.Token)),
             SuperviseAsync(RunTickLoopAsync(_stopping.Token)),
-            SuperviseAsync(RunDiskWatchdogAsync(_stopping.Token)),
+            SuperviseAsync(RunWatchdogAsync(_stopping.Token)),
             SuperviseAsync(AbortOnStoreFailureAsync(_stopping.Token)));
 
         // Peers send work to an OSD as soon as it is up, so it must not boot before its PGs have caught up with the map.
@@ -370,20 +375,25 @@ internal sealed class OsdDaemon : IAsyncDisposable
         }
     }
 
-    /// <summary>Runs the disk watchdog in its own loop, so that it cannot be blocked by anything that waits for the store.</summary>
-    private async Task RunDiskWatchdogAsync(CancellationToken stopping)
+    /// <summary>Runs the watchdog in its own loop, so that it cannot be blocked by anything that waits for the store.</summary>
+    private async Task RunWatchdogAsync(CancellationToken stopping)
     {
-        var disk = new DiskWatchdog((int)Math.Ceiling(_options.DiskTimeout.TotalSeconds));
+        (StallTimer disk, StallTimer[] shards) = (new(), [.. _shards.All.Select(static _ => new StallTimer())]);
         using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1), Time);
         while (await timer.WaitForNextTickAsync(stopping))
         {
             _store.Kick(); // Transactions deferred by a long loop iteration would otherwise appear to be waiting for the disk.
-            if (disk.IsHung(_store.DurableSequence, _store.HasPending, _store.IsLocked))
+            int diskSeconds = disk.Check(_store.DurableSequence, _store.HasPending);
+            int shardSeconds = shards.Zip(_shards.All, static (stall, shard) => stall.Check(shard.Progress, shard.IsBusy)).Max();
+            _stalledSeconds = Math.Max(diskSeconds, shardSeconds);
+            double timeout = _options.DiskTimeout.TotalSeconds;
+            if (diskSeconds >= timeout || shardSeconds >= Math.Max(timeout, StuckSeconds))
             {
                 HungDiskHandler.KillProcess(
                     "cairn-osd",
-                    $"the disk containing {_options.DataDirectory} has not completed a write for {_options.DiskTimeout.TotalSeconds:0} s; "
-                    + "exiting so that other OSDs can take over",
+                    (diskSeconds >= timeout
+                        ? $"the disk containing {_options.DataDirectory} has not completed a write for {diskSeconds} s; "
+                        : $"a shard has been stuck for {shardSeconds} s; ") + "exiting so that other OSDs can take over",
                     _reportExitReason);
             }
         }
@@ -451,6 +461,12 @@ internal sealed class OsdDaemon : IAsyncDisposable
             Host = Environment.MachineName,
             Disk = _disk,
         };
+        if (_stalledSeconds is >= ReportedStallSeconds and var stalled)
+        {
+            // A shard that is stuck cannot count its operations.
+            (stat.SlowOps, stat.OldestOpMs) = (Math.Max(stat.SlowOps, 1), Math.Max(stat.OldestOpMs, (ulong)stalled * 1000));
+        }
+
         _diskLatency.PopulateOsdStat(stat);
         stat.DiskIo = _shards.DiskIo;
         stat.SlowPeers.AddRange(_heartbeats.ListSlowPeers());

@@ -114,4 +114,7 @@ internal static partial class OsdLog
     [LoggerMessage(3070, LogLevel.Warning,
         "cannot export spans to the collector at {Collector} (osd_trace_endpoint); dropping spans until it is available again")]
     public static partial void SpanExportFailed(this ILogger logger, string collector);
+
+    [LoggerMessage(3071, LogLevel.Information, "converting the store to the current format; this can be interrupted safely")]
+    public static partial void ConvertingStore(this ILogger logger);
 }

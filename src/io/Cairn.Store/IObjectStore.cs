@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Store.Reading;
 
@@ -37,6 +38,14 @@ public interface IObjectStore : IObjectCatalog, IAsyncDisposable
     /// </param>
     void Submit(PgId pg, StoreTransaction transaction, ICommitSink sink, ulong token, bool shouldCache = false, bool more = false);
 
+    /// <summary>Loads the metadata that a transaction needs, so that submitting it does not wait for the disk.</summary>
+    /// <returns>Null if all of it is cached. The task never fails: the transaction reports any error.</returns>
+    Task? Prefetch(PgId pg, StoreTransaction transaction);
+
+    /// <summary>Loads the metadata that the steps of a client's operation probably need.</summary>
+    /// <returns>Null if all of it is cached. The task never fails.</returns>
+    Task? Prefetch(PgId pg, ObjectId id, IReadOnlyList<ObjectOp> steps);
+
     /// <summary>Starts writing the transactions that were deferred because more were expected.</summary>
     void Kick();
 
@@ -70,8 +79,8 @@ public interface IObjectStore : IObjectCatalog, IAsyncDisposable
     /// <summary>Whether any transactions are not durable yet.</summary>
     bool HasPending { get; }
 
-    /// <summary>Whether the store's lock cannot be acquired within half a second. The call may block for that long.</summary>
-    bool IsLocked { get; }
+    /// <summary>Whether any recent lookup had to read the index from the disk, so that prefetching is worth its cost.</summary>
+    bool NeedsPrefetching { get; }
 
     StoreUsage Usage { get; }
 

@@ -2,6 +2,7 @@ using System.Numerics;
 using System.Security.Cryptography;
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Store.Commit;
 using Cairn.Store.Devices;
@@ -41,14 +42,8 @@ public sealed class ObjectStore : IObjectStore
 
     public Task<StoreFailedException> Failed => _engine.Failed;
 
-    /// <remarks>
-    /// The OSD reads this before each write, so it takes no lock. Data that is being moved may be counted twice or not at all.
-    /// </remarks>
-    public StoreUsage Usage => new(
-        _submitter.SpaceLimit,
-        _submitter.UsedBytes,
-        _engine.Catalog.DataBytes,
-        _engine.Catalog.ObjectCount);
+    public StoreUsage Usage =>
+        new(_engine.Space.TotalBytes, _engine.Space.UsedBytes, _engine.Catalog.DataBytes, _engine.Catalog.ObjectCount);
 
     public LatencyMeter CommitLatency => _commits.Latency;
 
@@ -58,19 +53,7 @@ public sealed class ObjectStore : IObjectStore
 
     public bool HasPending => _commits.InFlight > 0;
 
-    public bool IsLocked
-    {
-        get
-        {
-            if (!Monitor.TryEnter(_engine.StoreLock, TimeSpan.FromSeconds(0.5)))
-            {
-                return true;
-            }
-
-            Monitor.Exit(_engine.StoreLock);
-            return false;
-        }
-    }
+    public bool NeedsPrefetching => _engine.IndexReader.HasMissedRecently;
 
     /// <summary>The total number of bytes written to the disk since the store was opened.</summary>
     public long BytesWritten => _commits.BytesWritten + _maintenance.BytesWritten;
@@ -127,7 +110,7 @@ public sealed class ObjectStore : IObjectStore
         using IBlockStorage storage = BlockStorageFactory.Create(directory, identity, options);
         if (options.BlockDevice is not null && storage is DeviceStorage device)
         {
-            // Index spill files, spare WAL files and runs being merged need space beyond the capacity.
+            // Spare WAL files and tables that are being merged need space beyond the capacity.
             options = options with { CapacityBytes = device.CapacityBytes / 16 * 15 };
         }
         else if (options.BlockDevice is not null && storage is SplitStorage split)
@@ -148,6 +131,12 @@ public sealed class ObjectStore : IObjectStore
 
     public void Submit(PgId pg, StoreTransaction transaction, ICommitSink sink, ulong token, bool shouldCache = false, bool more = false) =>
         _submitter.Submit(pg, transaction, sink, token, shouldCache, more);
+
+    public Task? Prefetch(PgId pg, StoreTransaction transaction) => _engine.IndexReader.Prefetch(
+        (_engine.Catalog, pg, transaction), static s => TransactionPrefetcher.Prefetch(s.Catalog, s.pg, s.transaction));
+
+    public Task? Prefetch(PgId pg, ObjectId id, IReadOnlyList<ObjectOp> steps) => _engine.IndexReader.Prefetch(
+        (_engine.Catalog, pg, id, steps), static s => TransactionPrefetcher.Prefetch(s.Catalog, s.pg, s.id, s.steps));
 
     public void Kick() => _commits.Kick();
 
@@ -208,6 +197,9 @@ public sealed class ObjectStore : IObjectStore
         View.GetOmapRange(pg, id, after, max);
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) => View.ListObjects(pg, after, max);
+
+    public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped) =>
+        View.ListByNamespace(pg, after, max, isSkipped);
 
     public byte[]? GetMeta(PgId pg, string key) => View.GetMeta(pg, key);
 
@@ -272,7 +264,7 @@ public sealed class ObjectStore : IObjectStore
         }
 
         ulong salt = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
-        new Manifest(Checkpoint: 0, Sequence: 0, WalFile: 1, WalSequence: 1, NextRun: 1, Runs: []).Write(storage);
+        new Manifest(Checkpoint: 0, Sequence: 0, WalFile: 1, WalSequence: 1, NextTable: 1, Runs: []).Write(storage);
         foreach (string subdirectory in (string[])["wal", "data", "index"])
         {
             storage.Open(subdirectory + "/.keep", create: true).Dispose();
@@ -303,6 +295,11 @@ public sealed class ObjectStore : IObjectStore
     internal static ObjectStore Start(EngineContext engine) => new(engine);
 
     internal StoreView View { get; }
+
+    internal EngineContext Engine => _engine;
+
+    /// <summary>Whether no space is being reclaimed and no runs are being merged, and neither is needed.</summary>
+    internal bool IsSettled => _maintenance.IsSettled;
 
     /// <summary>Completes when a shutdown has only commits left to finish.</summary>
     internal Task MaintenanceCompletion => _maintenance.Completion;

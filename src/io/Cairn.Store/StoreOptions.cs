@@ -90,11 +90,19 @@ public sealed record StoreOptions
     /// <summary>The maximum readahead window, which is also limited to 1/16 of the cache. Values below 128 KiB disable readahead.</summary>
     public int MaxReadaheadBytes { get; init; } = 1 << 20;
 
-    /// <summary>The memory limit for index records. The rest spill to disk.</summary>
+    /// <summary>
+    /// The size of the index's cache. Changes that are not in a checkpoint yet normally take up to half as much again.
+    /// </summary>
     public long IndexMemoryBytes { get; init; } = 64L << 20;
 
     /// <summary>The index pool of a process that opens many stores in sequence with these options; otherwise null.</summary>
-    internal Index.IndexPool? IndexPool { get; init; }
+    internal Index.IndexCache.Pool? IndexPool { get; init; }
+
+    /// <summary>The size at which a table of the index is closed, or 0 for the size of a segment.</summary>
+    internal int IndexTableBytes { get; init; }
+
+    /// <summary>Called every few seconds while a store of an older format is converted, which can take minutes per terabyte.</summary>
+    public Action? OnConversionProgress { get; init; }
 
     /// <summary>The maximum number of decoded onodes in the cache.</summary>
     public int OnodeCacheSize { get; init; } = 16 << 10;
@@ -109,7 +117,7 @@ public sealed record StoreOptions
     /// Derives the limits from a process's memory target: 1/8 each for the index and in-flight data, 1/16 each for staged data (including
     /// spare arrays) and large read buffers, 1/32 for aligned copies, and a proportional onode count. These limits are rarely all reached
     /// together. The cache starts at 1/8, and the owner then assigns it the remaining memory (<see cref="ObjectStore.SetCacheLimit"/>). Not
-    /// included are the network buffers that hold in-flight data, the PGs, the executable, garbage, and about 20 bytes per object.
+    /// included are the network buffers that hold in-flight data, the PGs, the executable, garbage, and about 10 MiB per terabyte.
     /// </summary>
     public StoreOptions WithMemoryTarget(long bytes) => this with
     {

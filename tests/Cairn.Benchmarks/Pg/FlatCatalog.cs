@@ -47,6 +47,8 @@ internal sealed class FlatCatalog : IObjectCatalog
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) => [];
 
+    public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped) => [];
+
     public byte[]? GetMeta(PgId pg, string key) => null;
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> ListMeta(PgId pg, string from, string to) => [];

@@ -182,6 +182,16 @@ public sealed class ModelStore : IObjectCatalog
             .SkipWhile(o => after is not null && o.Key.CompareTo(after) <= 0)
             .Where(static o => o.Key.Snapshot == ObjectId.Head).Take(max).Select(static o => (o.Key, o.Value.Stat))];
 
+    public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped)
+    {
+        Comparer<ObjectId> order = Comparer<ObjectId>.Create(static (a, b) =>
+            string.CompareOrdinal(a.Namespace, b.Namespace) is not 0 and var byNamespace ? byNamespace
+            : a.Snapshot != b.Snapshot ? a.Snapshot.CompareTo(b.Snapshot) : a.CompareTo(b));
+        return [.. (Content.GetValueOrDefault(pg) ?? ModelCollection.Empty).Objects.Keys
+            .Where(id => (id.Snapshot != ObjectId.Head || id.Namespace.Length > 0) && !isSkipped(id))
+            .Where(id => after is null || order.Compare(id, after) > 0).Order(order).Take(max)];
+    }
+
     public byte[]? GetMeta(PgId pg, string key) => Content.GetValueOrDefault(pg)?.Meta.GetValueOrDefault(key);
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> ListMeta(PgId pg, string from, string to) =>

@@ -22,6 +22,7 @@ public sealed class GoldenImageTests
     [InlineData("v3")]
     [InlineData("v4")]
     [InlineData("v5")]
+    [InlineData("v6")]
     public async Task A_store_of_an_earlier_format_can_be_read_and_written(string version)
     {
         await using Stream packed = OpenResource(version + ".tar.gz");
@@ -57,6 +58,32 @@ public sealed class GoldenImageTests
         await again.DisposeAsync();
     }
 
+    /// <summary>The conversion either is complete, or starts again from the old checkpoint.</summary>
+    [Theory]
+    [InlineData("v1")]
+    [InlineData("v5")]
+    public async Task A_power_loss_at_any_point_of_a_conversion_loses_nothing(string version)
+    {
+        await using Stream packed = OpenResource(version + ".tar.gz");
+        FaultStorage storage = GoldenImage.Read(packed);
+        StoreOptions options = GoldenImage.Options with { IndexMemoryBytes = 64 << 10, IndexTableBytes = 8 << 10, IndexPool = new() };
+        PowerLossSimulator cut = new(storage.Events, storage.Names);
+        string expected = await DescribeAsync(storage);
+        Assert.Null(Manifest.Read(GoldenImage.OpenStorage(storage.Copy())).LegacyRuns);
+
+        for (int at = 0; at <= storage.Events.Count; at++)
+        {
+            Assert.Equal(expected, await DescribeAsync(cut.CreateImageAt(at, seed: at)));
+        }
+
+        async Task<string> DescribeAsync(FaultStorage disk)
+        {
+            using Engine.EngineContext engine = Engine.StoreLoader.Load(GoldenImage.OpenStorage(disk), options, destage: true);
+            Assert.Empty(Fsck.Run(engine).Errors);
+            return await StoreFormatter.Describe(new Reading.StoreView(engine));
+        }
+    }
+
     [Fact]
     public async Task The_current_code_writes_the_content_of_the_newest_image()
     {
@@ -72,7 +99,7 @@ public sealed class GoldenImageTests
             await File.WriteAllTextAsync(Path.Combine(directory, "new.txt"), content);
         }
 
-        using var expected = new StreamReader(OpenResource("v5.txt"));
+        using var expected = new StreamReader(OpenResource("v6.txt"));
         Assert.Equal(await expected.ReadToEndAsync(), content);
     }
 

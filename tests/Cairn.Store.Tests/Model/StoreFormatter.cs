@@ -30,21 +30,50 @@ internal static class StoreFormatter
             }
 
             ObjectId? after = null;
+            List<ObjectId> ids = [];
             while (store.ListObjects(pg, after, 3) is { Count: > 0 } page)
             {
                 foreach ((ObjectId id, ObjectStat stat) in page.SelectMany(o => ListWithClones(store, pg, o).OrderBy(static s => s.Id)))
                 {
                     using StoreBuffer? data = await store.ReadAsync(
                         pg, id, 0, (int)stat.Size + 10, CacheMode.Random, CancellationToken.None);
-                    AppendObject(
-                        text, id, stat, data!.Memory.Span, store.GetXattrs(pg, id), store.GetOmapRange(pg, id, null, int.MaxValue));
+                    AppendObject(text, id, stat, data!.Memory.Span, store.GetXattrs(pg, id), ListOmap(store, pg, id));
+                    ids.Add(id);
                 }
 
                 after = page[^1].Id;
             }
+
+            // Only clones of the oldest formats cannot be reached from their heads.
+            Assert.Equal(
+                ids.Where(static id => id.Snapshot != 2 && (id.Snapshot != ObjectId.Head || id.Namespace.Length > 0)).Order(),
+                ListByNamespace(store, pg, skipped: 2).Where(id => ids.Contains(id) || id.Name != "bulk").Order());
         }
 
         return text.ToString();
+    }
+
+    private static IEnumerable<KeyValuePair<string, byte[]>> ListOmap(StoreView store, PgId pg, ObjectId id)
+    {
+        for (string? after = null; store.GetOmapRange(pg, id, after, 2) is [.., var last] page; after = last.Key)
+        {
+            Assert.Equal(last.Value, store.GetOmap(pg, id, last.Key));
+            foreach (KeyValuePair<string, byte[]> entry in page)
+            {
+                yield return entry;
+            }
+        }
+    }
+
+    private static List<ObjectId> ListByNamespace(StoreView store, PgId pg, ulong skipped)
+    {
+        List<ObjectId> found = [];
+        while (store.ListByNamespace(pg, found.LastOrDefault(), 3, id => id.Snapshot == skipped) is [_, ..] page)
+        {
+            found.AddRange(page);
+        }
+
+        return found.FindAll(id => id.Snapshot != skipped);
     }
 
     private static IEnumerable<(ObjectId Id, ObjectStat Stat)> ListWithClones(

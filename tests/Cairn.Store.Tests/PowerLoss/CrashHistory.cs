@@ -21,7 +21,7 @@ internal sealed class CrashHistory
 
     private const int EventsDuringCheckpoint = 20;
     private static readonly TimeSpan MaxDelay = TimeSpan.FromMilliseconds(10);
-    private static readonly IndexPool Indexes = new();
+    private static readonly IndexCache.Pool Indexes = new();
 
     /// <summary>Small limits, so that files roll over, segments fill up and maintenance runs within a few transactions.</summary>
     private readonly StoreOptions _options = TemporaryStore.Small with
@@ -59,6 +59,7 @@ internal sealed class CrashHistory
         _onDevice = onDevice;
         _churn = churn;
         _count = churn ? 110 : 60;
+        _options = _options with { IndexTableBytes = seed % 10 is 3 or 4 ? 16 << 10 : 0 }; // Each merge then takes several steps.
         if (seed % 2 == 1)
         {
             _options = _options with { InPlaceDestageDelay = seed % 3 };

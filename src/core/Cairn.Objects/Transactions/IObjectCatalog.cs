@@ -3,8 +3,8 @@ using Cairn.Maps;
 namespace Cairn.Objects.Transactions;
 
 /// <summary>
-/// Provides a store's metadata as of the last submitted transaction, whether or not it is durable yet. Calls are synchronous and are served
-/// from memory, or at worst with one index read.
+/// Provides a store's metadata as of the last submitted transaction, whether or not it is durable yet. Calls are synchronous, and read the
+/// index from the disk if it is not cached.
 /// </summary>
 public interface IObjectCatalog
 {
@@ -42,6 +42,16 @@ public interface IObjectCatalog
     /// first if it is null. Use <see cref="ObjectCloneQuery.ListHeadAndClones"/> to list an object's clones.
     /// </summary>
     IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max);
+
+    /// <summary>
+    /// Lists up to <paramref name="max"/> clones, and heads outside the default namespace, grouped by namespace and snapshot.
+    /// </summary>
+    /// <param name="after">The last object of the previous call, or null.</param>
+    /// <param name="isSkipped">
+    /// Whether to skip the group that an object belongs to, at a cost that does not depend on its size. The object may be listed anyway, so
+    /// that a call which skips many groups is bounded too. It must not use the catalog.
+    /// </param>
+    IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped);
 
     byte[]? GetMeta(PgId pg, string key);
 

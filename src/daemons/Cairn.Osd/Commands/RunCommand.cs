@@ -10,6 +10,7 @@ using Cairn.Osd.Gateway;
 using Cairn.Osd.Memory;
 using Cairn.Security;
 using Cairn.Store;
+using Cairn.Store.Rings;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -56,7 +57,7 @@ internal static class RunCommand
         config = configTracker.Options.Config;
         OsdOptions options = OsdOptions.From(config, id);
         PooledBuffer.MaxPooledBytes = options.MaxNetworkBytes;
-        ObjectStore store = await ObjectStore.OpenAsync(options.DataDirectory, options.ToStoreOptions(), stopping);
+        ObjectStore store = await OpenStoreAsync(options, startupLoggers.CreateLogger("Cairn.Osd"), identity.Time, stopping);
         ValidateStoreIdentity(store.Identity, options);
         using CrashReporter crashes = CrashReporter.Start(options.DataDirectory, identity.Name, identity.Time);
 
@@ -109,6 +110,22 @@ internal static class RunCommand
         await daemon.DisposeAsync();
         await host.StopAsync(CancellationToken.None);
         return 0;
+    }
+
+    private static Task<ObjectStore> OpenStoreAsync(OsdOptions options, ILogger logger, TimeProvider time, CancellationToken stopping)
+    {
+        DiskRing.IsIoUringAllowed = options.UsesIoUring;
+        LogThrottle throttle = new();
+        void OnProgress()
+        {
+            SystemdIntegration.ExtendStartTimeout();
+            if (throttle.ShouldLog(time))
+            {
+                logger.ConvertingStore();
+            }
+        }
+
+        return ObjectStore.OpenAsync(options.DataDirectory, options.ToStoreOptions() with { OnConversionProgress = OnProgress }, stopping);
     }
 
     private static WebApplicationBuilder CreateBuilder(

@@ -16,7 +16,8 @@ internal sealed class RequestDispatcher(
     InFlightRequestTable inFlightRequests,
     ShardSpaceTracker space,
     DiskScheduler disk,
-    CommitDelayPolicy commitDelay)
+    CommitDelayPolicy commitDelay,
+    PrefetchQueue prefetching)
 {
     /// <summary>
     /// How long a request may wait for a map that the OSD does not have. One monitor may lag behind the one that gave the client its map,
@@ -35,6 +36,7 @@ internal sealed class RequestDispatcher(
     public IEnumerable<(ClientRequest Request, string Where)> InFlight =>
         inFlightRequests.All.Select(static r => (r, "in pg"))
             .Concat(pgs.Waiting.OfType<ClientRequest>().Select(static r => (r, "waiting for pg")))
+            .Concat(prefetching.Waiting.Select(static r => (r, "reading metadata")))
             .Concat(disk.Waiting.Select(static r => (r, "queued")))
             .Concat(FairQueue.Waiting.Select(static r => (r, "queued (client fairness)")));
 

@@ -49,6 +49,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     private readonly PgEnvironment _environment;
     private readonly PgRegistry<PgHost> _pgs;
     private readonly DiskScheduler _disk;
+    private readonly PrefetchQueue _prefetching;
     private readonly RequestDispatcher _requests;
     private readonly MessageDispatcher _messages;
     private readonly EffectRunner _runner;
@@ -76,7 +77,8 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         var requestTable = new InFlightRequestTable(_buffers);
         var space = new ShardSpaceTracker(services, _pgs);
         _disk = new DiskScheduler(services, this, requestTable, onFatalError);
-        _requests = new RequestDispatcher(services, this, _pgs, requestTable, space, _disk, _commitDelay);
+        _prefetching = new PrefetchQueue(services.Store, this);
+        _requests = new RequestDispatcher(services, this, _pgs, requestTable, space, _disk, _commitDelay, _prefetching);
         _messages = new MessageDispatcher(services, this, _pgs, _buffers, space, _disk);
         _runner = new EffectRunner(services, this, _pgs, requestTable, _buffers, _disk, _commitDelay, OpCounters);
     }
@@ -85,6 +87,12 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
 
     /// <summary>The shard's statistics, updated every second. Other threads may read them.</summary>
     public ShardStats Stats { get; private set; } = new();
+
+    /// <summary>A counter that stands still while the shard is stuck. Other threads may read it.</summary>
+    public ulong Progress { get; private set; }
+
+    /// <summary>Whether the shard is running or has work. Other threads may read it.</summary>
+    public bool IsBusy => Volatile.Read(ref _scheduled) == 1;
 
     /// <summary>The counters of completed client operations. Other threads may read them.</summary>
     public OpCounters OpCounters { get; }
@@ -160,6 +168,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         LoopIteration.Begin();
         try
         {
+            Progress++;
             _requests.FairQueue.BeginRound();
             for (int done = 0; done < WorkPerRun && _queue.TryDequeue(out ShardWorkItem? work); done++)
             {
@@ -237,15 +246,19 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     {
         switch (work)
         {
-            case ClientRequestWorkItem { Request: var request }:
-                if (_requests.FairQueue.TryAdmit(request.Connection.Peer, request, request.ArrivedUs) && _disk.TryAdmit(request))
+            case ClientRequestWorkItem or PeerMessageWorkItem:
+                if (!_prefetching.TryHold((work as ClientRequestWorkItem)?.Request.Op.Pg ?? ((PeerMessageWorkItem)work).Message.Pg, work))
                 {
-                    _requests.StartRequest(request);
+                    Receive(work);
                 }
 
                 break;
-            case PeerMessageWorkItem message:
-                _messages.Receive(message);
+            case PrefetchCompletedWorkItem { Pg: var loaded }:
+                for (; _prefetching.Release(loaded) is { } held; AdvancePgs())
+                {
+                    Receive(held);
+                }
+
                 break;
             case CommitCompletedWorkItem committed:
                 _disk.OnIoCompleted();
@@ -280,6 +293,18 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         }
     }
 
+    private void Receive(ShardWorkItem work)
+    {
+        if (work is not ClientRequestWorkItem { Request: var request })
+        {
+            _messages.Receive((PeerMessageWorkItem)work);
+        }
+        else if (_requests.FairQueue.TryAdmit(request.Connection.Peer, request, request.ArrivedUs) && _disk.TryAdmit(request))
+        {
+            _requests.StartRequest(request);
+        }
+    }
+
     private void HandlePgLifecycleWork(ShardWorkItem work)
     {
         switch (work)
@@ -311,7 +336,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     /// <summary>Advances all PGs to the newest map. Usually they already have it.</summary>
     private void AdvancePgs()
     {
-        while (!_pgs.IsIdle)
+        for (Progress++; !_pgs.IsIdle; Progress++)
         {
             if (_pgs.ProcessNextPg(_services.Clock.Now, _effects) is { } host)
             {

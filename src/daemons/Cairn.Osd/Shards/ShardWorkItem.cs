@@ -38,6 +38,9 @@ internal sealed record PeerMessageWorkItem(
 /// <summary>The result of a store read for a PG: the data or an error. The shard must dispose <paramref name="Buffer"/>.</summary>
 internal sealed record ReadCompletedWorkItem(PgId Pg, ReadData Read, Store.StoreBuffer? Buffer, string? Error) : ShardWorkItem;
 
+/// <summary>Reports that an item in the <see cref="PrefetchQueue"/> has its metadata.</summary>
+internal sealed record PrefetchCompletedWorkItem(PgId Pg) : ShardWorkItem;
+
 /// <summary>Reports that the PG's transactions up to this token are durable.</summary>
 internal sealed record CommitCompletedWorkItem(PgId Pg, ulong Token) : ShardWorkItem;
 

@@ -1,34 +1,25 @@
 using Cairn.Maps;
-using Cairn.Objects;
+using Cairn.Objects.Binary;
 using Cairn.Store.Index;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>
-/// The in-memory state of one PG: its objects in listing order, its metadata keys and its log blocks. Values are stored in the index.
-/// </summary>
+/// <summary>The in-memory state of one PG: where its objects are, its metadata keys and its log blocks. Values are in the index.</summary>
 internal sealed class Collection(ulong id, PgId pg)
 {
-    private SortKeyBuffer? _loading;
-    private SortKeyBuffer? _loadingClones;
-
     public ulong Id { get; } = id;
 
     public PgId Pg { get; } = pg;
 
-    public SortKeyList Objects { get; } = new();
+    public KeyspaceMap Keyspaces { get; } = new();
 
-    /// <summary>
-    /// The snapshot clones. They are listed separately because an object may have thousands, and lookups and listings must not scan them
-    /// all.
-    /// </summary>
-    public SortKeyList Clones { get; } = new();
+    /// <summary>The size of the data that the clones own, or null if it has not been counted since a split.</summary>
+    public long? CloneBytes { get; set; } = 0;
 
-    /// <summary>The size of the data that the clones own. It is not stored: startup sums it while it loads the extents.</summary>
-    public long CloneBytes { get; set; }
+    /// <summary>Whether the collection differs from its record.</summary>
+    public bool IsDirty { get; set; }
 
-    /// <summary>Maps each metadata key to the ID of its index record.</summary>
-    public SortedBlockMap<string, ulong, NameComparer> Meta { get; } = new();
+    public SortedBlockMap<string, bool, NameComparer> MetaKeys { get; } = new();
 
     /// <summary>The log's blocks, in version order. Their versions do not overlap.</summary>
     public List<LogTableBlock> Log { get; } = [];
@@ -39,33 +30,20 @@ internal sealed class Collection(ulong id, PgId pg)
     /// </summary>
     public LogTableBlock? LastLogBlock { get; set; }
 
-    public SortKeyList GetSortKeyList(ObjectId id) => id.Snapshot == ObjectId.Head ? Objects : Clones;
-
-    /// <summary>Adds an object from the checkpoint, which lists objects in no particular order.</summary>
-    /// <param name="isClone">Whether the object is a snapshot clone.</param>
-    public void AddLoadedObject(ObjectSortKey key, bool isClone)
+    public static Collection Decode(ulong id, ReadOnlySpan<byte> value)
     {
-        ref SortKeyBuffer? loading = ref (isClone ? ref _loadingClones : ref _loading);
-        (loading ??= new SortKeyBuffer()).Add(key);
+        var reader = new ByteReader(value);
+        var collection = new Collection(id, new PgId(reader.ReadVarInt(), reader.ReadVarUInt32()));
+        collection.CloneBytes = reader.ReadVarInt() is >= 0 and var bytes ? bytes : null;
+        collection.Keyspaces.Decode(reader);
+        return collection;
     }
 
-    /// <summary>Lists all objects and clones. The result is a copy, so the caller may modify the lists while enumerating it.</summary>
-    public List<ObjectSortKey> ListAll() => [.. Objects.EnumerateAll(), .. Clones.EnumerateAll()];
-
-    /// <summary>Sorts the objects after the entire checkpoint has been read.</summary>
-    public void EndLoad()
+    public void Encode(ByteWriter writer)
     {
-        EndLoad(Objects, ref _loading);
-        EndLoad(Clones, ref _loadingClones);
-    }
-
-    private static void EndLoad(SortKeyList list, ref SortKeyBuffer? loading)
-    {
-        if (loading is { } keys)
-        {
-            list.BulkLoad(keys.Sort());
-            keys.Dispose();
-            loading = null;
-        }
+        writer.WriteVarInt(Pg.Pool);
+        writer.WriteVarUInt(Pg.Seed);
+        writer.WriteVarInt(CloneBytes ?? -1);
+        Keyspaces.Encode(writer);
     }
 }

@@ -17,27 +17,12 @@ internal static class DataRangeLister
 
         uint first = (uint)(offset / ExtentLayout.ChunkBytes);
         uint last = (uint)((end - 1) / ExtentLayout.ChunkBytes);
-        if (onode.NewerSnapshot != 0)
+        IEnumerable<uint> numbers = onode.NewerSnapshot == 0
+            ? onode.EnumerateChunks(first, last)
+            : Enumerable.Range((int)first, (int)(last - first + 1)).Select(static n => (uint)n);
+        foreach (uint number in numbers)
         {
-            for (uint number = first; number <= last; number++)
-            {
-                if (catalog.ResolveChunk(onode, number) is { } chunk)
-                {
-                    AddChunkRanges(found, chunk, offset, end);
-                }
-            }
-
-            return found;
-        }
-
-        if (first == 0)
-        {
-            AddChunkRanges(found, onode.FirstChunk, offset, end);
-        }
-
-        foreach (uint number in onode.ExtraChunks.EnumerateRange(Math.Max(first, 1), last))
-        {
-            AddChunkRanges(found, catalog.FindChunk(onode, number)!, offset, end);
+            AddChunkRanges(found, catalog.ResolveChunk(onode, number), offset, end);
         }
 
         return found;
@@ -49,18 +34,22 @@ internal static class DataRangeLister
     public static IReadOnlyList<StoredRange> ListCloneOwnedRanges(StoreCatalog catalog, Onode clone)
     {
         List<StoredRange> found = [];
-        AddChunkRanges(found, clone.FirstChunk, 0, clone.Size);
-        foreach (uint number in clone.ExtraChunks.EnumerateAll())
+        foreach (uint number in clone.EnumerateChunks())
         {
-            AddChunkRanges(found, catalog.FindChunk(clone, number)!, 0, clone.Size);
+            AddChunkRanges(found, catalog.FindChunk(clone, number), 0, clone.Size);
         }
 
         return found;
     }
 
-    private static void AddChunkRanges(List<StoredRange> found, Chunk chunk, ulong offset, ulong end)
+    private static void AddChunkRanges(List<StoredRange> found, Chunk? chunk, ulong offset, ulong end)
     {
-        ulong start = (ulong)chunk.Number * ExtentLayout.ChunkBytes;
+        if (chunk is null)
+        {
+            return;
+        }
+
+        ulong start = (ulong)chunk.Id.Number * ExtentLayout.ChunkBytes;
         foreach (ref readonly Extent extent in chunk.Extents)
         {
             ulong from = Math.Max(offset, start + (ulong)extent.Offset);

@@ -25,6 +25,7 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     private const int MaxSpareBuffers = 256;
 
     private readonly Stack<byte[]> _spares = [];
+    private readonly RecordKey _key = new();
     private List<LogTableBlock> _dirty = [];
     private List<LogTableBlock> _frozen = [];
 
@@ -108,10 +109,22 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
         var entries = new List<KeyValuePair<Eversion, byte[]>>();
         foreach (LogTableBlock block in collection.Log)
         {
-            LogTableBlock.ReadEntries(block.IsLoaded ? block.Record : ReadRecord(block), entries);
+            if ((block.IsLoaded ? block.Record : ReadRecord(block)) is { IsEmpty: false } record)
+            {
+                LogTableBlock.ReadEntries(record, entries);
+            }
         }
 
         return entries;
+    }
+
+    /// <summary>Looks up the block that setting, removing or trimming to a version changes.</summary>
+    public void Prefetch(Collection collection, Eversion version)
+    {
+        LogTableBlock? block = collection.LastLogBlock is { } last && last.First > version
+            ? collection.Log[Math.Max(FindBlock(collection.Log, version), 0)]
+            : collection.LastLogBlock;
+        _ = block is { IsLoaded: false } ? ReadRecord(block) : default;
     }
 
     /// <summary>Freezes the dirty blocks at the start of a checkpoint.</summary>
@@ -249,15 +262,7 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
 
     private void Write(LogTableBlock block)
     {
-        if (ReferenceEquals(block.DirtyList, _frozen))
-        {
-            index.PutFrozenRecord(GetKey(block), block.Record, isNew: !block.IsInIndex);
-        }
-        else
-        {
-            index.Put(GetKey(block), block.Record, isNew: !block.IsInIndex);
-        }
-
+        index.Put(GetKey(block), block.Record, isNew: !block.IsInIndex, isFrozen: ReferenceEquals(block.DirtyList, _frozen));
         block.IsInIndex = true;
         block.DirtyList = null;
     }
@@ -265,7 +270,7 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     private ReadOnlySpan<byte> ReadRecord(LogTableBlock block)
     {
         Invariant.Require(
-            index.TryGet(GetKey(block), out ReadOnlySpan<byte> record),
+            index.TryGet(GetKey(block), out ReadOnlySpan<byte> record, isExpected: true) || index.HasMissed,
             $"log block {block.Id} is listed by a collection but missing from the index");
         return record;
     }
@@ -273,5 +278,5 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     private byte[] RentBuffer(int bytes) =>
         bytes > BlockBytes ? new byte[bytes] : _spares.TryPop(out byte[]? spare) ? spare : new byte[BlockBytes];
 
-    private static IndexKey GetKey(LogTableBlock block) => new(block.Id, 0, IndexRecordKind.Log);
+    private RecordKey GetKey(LogTableBlock block) => _key.Begin(RecordKind.Log).Number(block.Id);
 }

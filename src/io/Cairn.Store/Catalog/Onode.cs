@@ -1,21 +1,29 @@
 using Cairn.Objects;
+using Cairn.Objects.Binary;
 using Cairn.Store.Extents;
 using Cairn.Store.Reading;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>The decoded metadata of one object. It excludes the data, the omap, and all chunks but the first.</summary>
-internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
+/// <summary>The decoded metadata of one object. It excludes the omap and the chunks.</summary>
+internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, ObjectId id) : CachedRecord
 {
+    /// <summary>Most onodes have few xattrs, but 50,000 onodes with the maximum would take 11 GiB.</summary>
+    private const int XattrBytesPerWeight = 2 << 10;
+
     // Allocated lazily: few small objects need these, and the cache holds ten thousand onodes.
     private List<KeyValuePair<string, byte[]>>? _xattrs;
     private ChunkNumberSet? _extraChunks;
-    private Chunk? _firstChunk;
+    private bool _hasFirstChunk;
     private ObjectId? _olderId;
+    private Onode? _nextInChain;
 
-    /// <summary>The object's ID in the index. It does not change while the object exists.</summary>
+    /// <summary>The ID under which the object's chunks are stored. It does not change while the object exists.</summary>
     public ulong Uid { get; } = uid;
 
+    public ulong Keyspace { get; } = keyspace;
+
+    /// <summary>The collection in which it was last looked up.</summary>
     public Collection Collection { get; set; } = collection;
 
     public ObjectId Id { get; } = id;
@@ -46,18 +54,20 @@ internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
     /// <summary>The object ID of the clone that <see cref="OlderSnapshot"/> refers to.</summary>
     public ObjectId OlderId => _olderId is { } known && known.Snapshot == OlderSnapshot ? known : _olderId = Id.AtSnapshot(OlderSnapshot);
 
-    /// <summary>The first chunk. It is part of the onode's record, so a small object needs only one record.</summary>
-    public Chunk FirstChunk
-    {
-        get => _firstChunk ??= new Chunk(Uid, 0);
-        set => _firstChunk = value;
-    }
+    /// <summary>For a clone, the size of the data that it owns.</summary>
+    public long OwnedBytes { get; set; }
+
+    /// <summary>The ID of its omap, or 0 if it has none.</summary>
+    public ulong OmapId { get; set; }
+
+    /// <summary>For a clone that shares an omap, which version it sees; otherwise 0. See <see cref="OmapTable"/>.</summary>
+    public ulong OmapGeneration { get; set; }
+
+    /// <summary>Whether it is a head with an additional record of <see cref="RecordKind.Namespace"/>.</summary>
+    public bool HasNamespaceRecord => !IsClone && Id.Namespace.Length > 0;
 
     /// <summary>The numbers of the chunks after the first that have a record. The caller must not modify the set.</summary>
     public ChunkNumberSet ExtraChunks => _extraChunks ?? ChunkNumberSet.Empty;
-
-    /// <summary>The extra chunks in memory, by number, or null if none has been loaded.</summary>
-    public Dictionary<uint, Chunk>? LoadedChunks { get; private set; }
 
     /// <summary>The xattrs, sorted by name in <see cref="Utf8Order"/>.</summary>
     public IReadOnlyList<KeyValuePair<string, byte[]>> Xattrs => _xattrs ?? [];
@@ -65,29 +75,10 @@ internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
     /// <summary>The encoded size of the xattrs.</summary>
     public long XattrBytes { get; private set; }
 
-    /// <summary>Whether the onode's own record differs from the index, or is not in it yet.</summary>
-    public bool IsRecordDirty { get; set; }
-
-    public bool IsInIndex { get; set; }
-
-    /// <summary>The dirty list that contains the onode while its record or one of its chunks differs from the index.</summary>
-    public DirtyOnodeList? DirtyList { get; set; }
-
-    public Onode? PreviousDirty { get; set; }
-
-    public Onode? NextDirty { get; set; }
-
-    /// <summary>The cache weight of the xattrs, in onodes.</summary>
-    public int XattrWeight { get; set; }
-
-    /// <summary>Whether the onode is in the cache, so that a lookup of the object returns this instance.</summary>
-    public bool IsCached { get; set; }
-
     /// <summary>The next onode in the same hash chain of the cache.</summary>
-    public Onode? NextInChain { get; set; }
+    public ref Onode? NextInChain => ref _nextInChain;
 
-    /// <summary>Whether the onode was used since the cache's clock hand last passed it.</summary>
-    public bool IsReferenced { get; set; }
+    public override int ExtraWeight => (int)(XattrBytes / XattrBytesPerWeight);
 
     /// <summary>The offset at which the last read ended. A read that starts there is considered sequential.</summary>
     public ulong LastReadEnd { get; set; } = ulong.MaxValue;
@@ -104,18 +95,45 @@ internal sealed class Onode(ulong uid, Collection collection, ObjectId id)
 
     public override string ToString() => $"{Id} in pg {Collection.Pg}";
 
-    public void AddLoadedChunk(Chunk chunk) => (LoadedChunks ??= []).Add(chunk.Number, chunk);
+    public override RecordKey GetKey(RecordKey key) => key.Onode(Keyspace, Id);
 
-    public void AddExtraChunk(uint number) => (_extraChunks ??= new ChunkNumberSet()).Add(number);
+    public override void Encode(ByteWriter writer) => OnodeCodec.Encode(this, writer);
 
-    /// <summary>Appends chunk numbers after the existing ones, without loading the chunks. Used when decoding.</summary>
+    /// <summary>Takes over the content of the same object in another collection.</summary>
+    public void CopyFrom(Onode other)
+    {
+        (Size, Version, ModifiedUnixMs, Since, IsWhiteout) =
+            (other.Size, other.Version, other.ModifiedUnixMs, other.Since, other.IsWhiteout);
+        (OlderSnapshot, NewerSnapshot, OwnedBytes) = (other.OlderSnapshot, other.NewerSnapshot, other.OwnedBytes);
+        (OmapId, OmapGeneration, _xattrs, XattrBytes) = (other.OmapId, other.OmapGeneration, other._xattrs, other.XattrBytes);
+        (_hasFirstChunk, _extraChunks) = (other._hasFirstChunk, other._extraChunks);
+    }
+
+    public bool HasChunk(uint number) => number == 0 ? _hasFirstChunk : ExtraChunks.Contains(number);
+
+    /// <summary>Enumerates the numbers of its chunks within the inclusive bounds. They must not change during the enumeration.</summary>
+    public IEnumerable<uint> EnumerateChunks(uint first = 0, uint last = uint.MaxValue) =>
+        first == 0 && _hasFirstChunk ? ExtraChunks.EnumerateRange(1, last).Prepend(0u) : ExtraChunks.EnumerateRange(first, last);
+
+    public void AddChunk(uint number)
+    {
+        _hasFirstChunk |= number == 0;
+        if (number > 0)
+        {
+            (_extraChunks ??= new ChunkNumberSet()).Add(number);
+        }
+    }
+
+    /// <summary>Appends chunk numbers after the existing ones. Used when decoding.</summary>
     public void AppendExtraChunks(uint from, uint count) => (_extraChunks ??= new ChunkNumberSet()).Append(from, count);
 
-    /// <summary>Removes an extra chunk that is in memory and has become empty.</summary>
-    public void RemoveExtraChunk(uint number)
+    public void RemoveChunk(uint number)
     {
-        LoadedChunks!.Remove(number);
-        _extraChunks!.Remove(number);
+        _hasFirstChunk &= number > 0;
+        if (number > 0)
+        {
+            _extraChunks!.Remove(number);
+        }
     }
 
     public byte[]? GetXattr(string name)

@@ -36,7 +36,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         }
 
         catalog.OnXattrsChanged(clone);
-        catalog.CopyOmap(head, clone);
+        catalog.Omap.Share(head, clone);
         (clone.OlderSnapshot, clone.NewerSnapshot) = (head.OlderSnapshot, ObjectId.Head);
         if (head.OlderSnapshot != 0)
         {
@@ -77,7 +77,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     /// </param>
     public void PreserveRangeForClone(Onode head, uint number, int from, int to, bool isWritten)
     {
-        Onode older = catalog.Find(head.Collection, head.OlderId)!;
+        Onode older = GetAdjacentClone(head, head.OlderSnapshot);
         int at = from;
         Chunk? chunk = catalog.FindChunk(head, number);
         for (int i = chunk?.SeekExtent(from) ?? 0; chunk is not null && i < chunk.Extents.Length
@@ -108,7 +108,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         _found.Clear();
         _gaps.Clear();
         _gaps.Add((0, ExtentLayout.ChunkBytes));
-        for (Onode from = clone; ; from = GetAdjacentClone(from, from.NewerSnapshot))
+        for (Onode? from = clone; from is not null; from = catalog.FindAdjacent(from, from.NewerSnapshot))
         {
             // There was no data beyond the end of any clone along the chain, even if newer ones have data there.
             int end = (int)Math.Min(ExtentLayout.ChunkBytes, from.Size - Math.Min(from.Size, start));
@@ -124,7 +124,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
             return null;
         }
 
-        var resolved = new Chunk(clone.Uid, number);
+        var resolved = new Chunk(new ChunkId(clone.Uid, number));
         _found.Sort(static (a, b) => a.Offset.CompareTo(b.Offset));
         _found.ForEach(extent => resolved.Append(extent));
         return resolved;
@@ -176,8 +176,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         }
 
         Onode older = GetAdjacentClone(clone, clone.OlderSnapshot);
-        TransferExtents(older, clone, 0);
-        foreach (uint number in clone.ExtraChunks.EnumerateAll())
+        foreach (uint number in clone.EnumerateChunks())
         {
             TransferExtents(older, clone, number);
         }
@@ -223,6 +222,5 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         }
     }
 
-    private Onode GetAdjacentClone(Onode onode, ulong snapshot) => catalog.Find(onode.Collection, onode.Id.AtSnapshot(snapshot))
-        ?? throw new StoreFailedException($"{onode} refers to clone {snapshot:x}, which does not exist");
+    private Onode GetAdjacentClone(Onode onode, ulong snapshot) => catalog.FindAdjacent(onode, snapshot)!;
 }

@@ -1,4 +1,3 @@
-using System.Buffers;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
@@ -13,229 +12,147 @@ namespace Cairn.Store.Catalog;
 
 /// <summary>
 /// All of the store's metadata, on top of the index: collections, onodes, extent maps, omap and PG metadata. The caller holds the store's
-/// lock.
+/// lock. While the index is probed, a lookup that would read the disk finds nothing; see <see cref="IndexReader"/>.
 /// </summary>
 internal sealed class StoreCatalog
 {
     private readonly IndexStore _index;
     private readonly StagingTable _staging;
-    private readonly Dictionary<PgId, Collection> _byPg = [];
-    private readonly Dictionary<ulong, Collection> _byId = [];
     private readonly CatalogIdAllocator _ids = new();
-    private readonly OmapTable _omap;
-    private readonly NamedEntryStore _meta;
     private readonly ExtentAccounting _accounting;
-    private readonly OnodeWriteBack _writeBack;
-    private readonly OnodeCache _cache;
+    private readonly RecordCache _cache;
+    private readonly RecordWriter _records;
 
-    /// <summary>While loading: the clones in the order of their IDs, which is also the order in which their chunks follow.</summary>
-    private readonly Queue<(ulong Uid, Collection Collection)> _loadedClones = [];
+    /// <summary>Most operations are on the same object as the previous one, whether it exists or not.</summary>
+    private (ulong Keyspace, ObjectId? Id, Onode? Onode) _last;
 
-    /// <summary>Most operations are on the same object as the previous one.</summary>
-    private Onode? _lastFound;
+    private (ulong, long, long, long, int) _savedSummary = (1, 0, 0, 0, 0);
 
     public StoreCatalog(IndexStore index, SegmentTable segments, StagingTable staging, DataBlockCache cache, int onodesCached)
     {
-        _index = index;
-        _staging = staging;
-        _omap = new OmapTable(index, _ids);
-        _meta = new NamedEntryStore(index, _ids, IndexRecordKind.Meta);
+        (_index, _staging, _records) = (index, staging, new RecordWriter(index));
+        _cache = new RecordCache(index, 2 * onodesCached); // A small object also has a chunk.
+        SegmentRecords = new SegmentRecords(index, segments);
+        _accounting = new ExtentAccounting(segments, SegmentRecords, staging, cache);
+        Garbage = new GarbageQueue(index, _ids);
         Log = new LogTable(index, _ids);
-        _accounting = new ExtentAccounting(segments, staging, cache);
-        _writeBack = new OnodeWriteBack(index);
-        _cache = new OnodeCache(onodesCached, _writeBack.Write);
+        Collections = new CollectionTable(index, _ids, Log, Garbage);
+        Omap = new OmapTable(index, _ids, _cache, Garbage);
         Clones = new SnapshotCloneManager(this);
     }
 
-    /// <summary>The collections, sorted by PG.</summary>
-    public IEnumerable<Collection> Collections => _byPg.Values.OrderBy(static c => c.Pg);
+    public CollectionTable Collections { get; }
 
     public LogTable Log { get; }
 
+    public OmapTable Omap { get; }
+
     public SnapshotCloneManager Clones { get; }
 
+    public GarbageQueue Garbage { get; }
+
+    public SegmentRecords SegmentRecords { get; }
+
+    /// <summary>The number of heads and clones, including those of removed collections that have not been deleted yet.</summary>
     public long ObjectCount { get; private set; }
 
     public long DataBytes => _accounting.DataBytes;
 
-    public Collection? Find(PgId pg) => _byPg.GetValueOrDefault(pg);
+    /// <summary>The number of bytes that defragmentation may still read and write. Small overwrites add to it.</summary>
+    public long DefragmentationCredit { get; set; }
 
-    public Collection CreateCollection(PgId pg)
-    {
-        var collection = new Collection(_ids.Allocate(), pg);
-        _byPg.Add(pg, collection);
-        _byId.Add(collection.Id, collection);
-        var encoded = new ArrayBufferWriter<byte>(32);
-        var writer = new ByteWriter(encoded);
-        writer.WriteVarInt(pg.Pool);
-        writer.WriteVarUInt(pg.Seed);
-        _index.Put(new IndexKey(collection.Id, 0, IndexRecordKind.Collection), encoded.WrittenSpan, isNew: true);
-        return collection;
-    }
+    /// <inheritdoc cref="RecordCache.DirtyCount"/>
+    public int DirtyCount => _cache.DirtyCount;
 
-    public void RemoveCollection(Collection collection)
-    {
-        foreach (ObjectSortKey sortKey in collection.ListAll())
-        {
-            RemoveOnode(GetByUid(sortKey.Uid));
-            _cache.Trim();
-        }
-
-        _meta.RemoveAll(collection.Meta);
-        Log.RemoveAll(collection);
-        _byPg.Remove(collection.Pg);
-        _byId.Remove(collection.Id);
-        _index.Delete(new IndexKey(collection.Id, 0, IndexRecordKind.Collection));
-    }
-
-    /// <summary>Moves objects from one collection to another, replacing any that have the same ID.</summary>
-    public void MoveObjects(Collection from, Collection to, Func<ObjectId, bool> predicate)
-    {
-        if (to.Objects.Count > 0)
-        {
-            RemoveConflictingObjects(from, to, predicate);
-        }
-
-        foreach (ObjectSortKey sortKey in from.ListAll())
-        {
-            Onode onode = GetByUid(sortKey.Uid);
-            if (predicate(onode.Id))
-            {
-                MarkDirty(onode);
-                from.GetSortKeyList(onode.Id).Remove(sortKey);
-                to.GetSortKeyList(onode.Id).Add(sortKey);
-                onode.Collection = to;
-                if (onode.IsClone)
-                {
-                    long bytes = onode.FirstChunk.DataBytes + onode.ExtraChunks.EnumerateAll().Sum(n => FindChunk(onode, n)!.DataBytes);
-                    from.CloneBytes -= bytes;
-                    to.CloneBytes += bytes;
-                }
-            }
-
-            _cache.Trim();
-        }
-    }
-
-    /// <summary>
-    /// Removes the objects that will be replaced, with all their clones, before anything is moved. The clones of two objects must not be
-    /// mixed.
-    /// </summary>
-    private void RemoveConflictingObjects(Collection from, Collection to, Func<ObjectId, bool> predicate)
-    {
-        foreach (ObjectSortKey sortKey in from.ListAll())
-        {
-            ObjectId id = GetByUid(sortKey.Uid).Id;
-            if (predicate(id) && (Find(to, id.HeadId) ?? Find(to, id)) is { } old)
-            {
-                Clones.Remove(old);
-            }
-
-            _cache.Trim();
-        }
-    }
+    public Collection? Find(PgId pg) => Collections.Find(pg);
 
     public Onode? Find(Collection collection, ObjectId id)
     {
-        if (_lastFound is { IsCached: true } last && ReferenceEquals(last.Collection, collection) && last.Id.Equals(id))
+        ulong keyspace = collection.Keyspaces.Find(id.SortHash).Keyspace;
+        bool isRepeated = _last.Keyspace == keyspace && id.Equals(_last.Id) && _last.Onode?.IsCached != false;
+        Onode? onode = isRepeated ? _last.Onode : keyspace == 0 ? null : _cache.Find(keyspace, id) ?? Load(keyspace, collection, id);
+        if (onode is not null)
         {
-            last.IsReferenced = true;
-            return last;
+            (onode.IsReferenced, onode.Collection) = (true, collection); // A split may have moved it.
         }
 
-        if (_cache.Find(collection, id) is { } cached)
-        {
-            return _lastFound = cached;
-        }
-
-        SortKeyList list = collection.GetSortKeyList(id);
-        for (ObjectSortKey from = ObjectSortKey.GetLowerBound(id); list.TryGetLowerBound(from, out ObjectSortKey sortKey)
-            && sortKey.HasSameHash(id);
-            from = sortKey with { Uid = sortKey.Uid + 1 })
-        {
-            Onode onode = GetByUid(sortKey.Uid);
-            if (onode.Id.Equals(id))
-            {
-                return _lastFound = onode;
-            }
-        }
-
-        return null;
+        _last = isRepeated || _index.HasMissed ? _last : (keyspace, id, onode);
+        return onode;
     }
 
-    public Onode CreateOnode(Collection collection, ObjectId id)
+    /// <summary>Returns an onode that may be newer than its record. It does not use the index.</summary>
+    public Onode? FindCached(ulong keyspace, ObjectId id) => _cache.Find(keyspace, id);
+
+    /// <summary>Returns a chunk that may be newer than its record. It does not use the index.</summary>
+    public Chunk? FindCached(ChunkId id) => _cache.Find(id);
+
+    /// <param name="uid">The ID that the object had in another collection, or 0 for a new object.</param>
+    public Onode CreateOnode(Collection collection, ObjectId id, ulong uid = 0)
     {
         Invariant.Require(id.Pool == collection.Pg.Pool, $"{id} does not belong to the pool of pg {collection.Pg}");
-        var onode = new Onode(_ids.Allocate(), collection, id);
-        collection.GetSortKeyList(id).Add(ObjectSortKey.From(onode));
+        KeyspaceRange range = collection.Keyspaces.Find(id.SortHash);
+        if (range.Keyspace == 0)
+        {
+            collection.Keyspaces.Assign(range = range with { Keyspace = _ids.Allocate() });
+            collection.IsDirty = true;
+        }
+
+        // Listings must see the object at once. They take its content from the cache until it has been written.
+        var onode = new Onode(uid == 0 ? _ids.Allocate() : uid, range.Keyspace, collection, id) { IsInIndex = true };
+        _index.Put(onode.GetKey(_records.Key), [], isNew: true);
+        if (onode.HasNamespaceRecord)
+        {
+            _index.Put(_records.Key.InNamespace(range.Keyspace, id), [], isNew: true);
+        }
+
         _cache.Add(onode);
+        _cache.MarkDirty(onode);
         ObjectCount++;
-        MarkDirty(onode);
-        return _lastFound = onode;
+        _last = (range.Keyspace, id, onode);
+        return onode;
     }
 
+    /// <summary>Removes an onode with its data and its omap, regardless of any clones.</summary>
     public void RemoveOnode(Onode onode)
     {
-        MarkDirty(onode);
-        foreach (uint number in onode.ExtraChunks.EnumerateAll().ToList())
+        foreach (uint number in onode.EnumerateChunks().ToList())
         {
             PunchHole(onode, number, 0, ExtentLayout.ChunkBytes);
         }
 
-        PunchHole(onode, 0, 0, ExtentLayout.ChunkBytes);
-        _omap.Clear(onode.Uid);
-        onode.Collection.GetSortKeyList(onode.Id).Remove(ObjectSortKey.From(onode));
-        _cache.Remove(onode);
-        OnodeWriteBack.Discard(onode);
+        Omap.Release(onode);
+        Unlist(onode);
+    }
+
+    /// <summary>Removes only the records that lead from an object's name to its onode.</summary>
+    public void Unlist(Onode onode)
+    {
+        _cache.MarkDirty(onode);
+        _cache.Delete(onode);
+        if (onode.HasNamespaceRecord)
+        {
+            _index.Delete(_records.Key.InNamespace(onode.Keyspace, onode.Id));
+        }
+
         ObjectCount--;
-        if (onode.IsInIndex)
-        {
-            _index.Delete(new IndexKey(onode.Uid, 0, IndexRecordKind.Onode));
-        }
     }
 
-    public Onode GetByUid(ulong uid) =>
-        FindByUid(uid) ?? throw new StoreFailedException($"onode {uid} is listed by a collection but missing from the index");
+    /// <returns>Null if the object has no data in this chunk.</returns>
+    public Chunk? FindChunk(Onode onode, uint number) => !onode.HasChunk(number) ? null
+        : FindChunk(new ChunkId(onode.Uid, number)) ?? (_index.HasMissed
+            ? null
+            : throw new StoreFailedException($"chunk {number} of {onode} is missing from the index"));
 
-    public Onode? FindByUid(ulong uid)
+    /// <summary>Finds a chunk without its onode, which those that only move data do not need.</summary>
+    public Chunk? FindChunk(ChunkId id)
     {
-        if (_cache.TryGet(uid, out Onode onode))
+        Chunk? chunk = _cache.Find(id);
+        if (chunk is null && _index.TryGet(_records.Key.Chunk(id), out ReadOnlySpan<byte> value, isExpected: true))
         {
-            return onode;
+            _cache.Add(chunk = ChunkCodec.Decode(id, value));
         }
 
-        if (!_index.TryGet(new IndexKey(uid, 0, IndexRecordKind.Onode), out ReadOnlySpan<byte> value))
-        {
-            return null;
-        }
-
-        onode = OnodeCodec.Decode(uid, value, _byId.GetValueOrDefault);
-        _cache.Add(onode);
-        return onode;
-    }
-
-    public Chunk? FindChunk(Onode onode, uint number)
-    {
-        if (number == 0)
-        {
-            return onode.FirstChunk;
-        }
-
-        if (onode.LoadedChunks is { } loaded && loaded.TryGetValue(number, out Chunk? chunk))
-        {
-            return chunk;
-        }
-
-        if (!onode.ExtraChunks.Contains(number))
-        {
-            return null;
-        }
-
-        Invariant.Require(_index.TryGet(new IndexKey(onode.Uid, number, IndexRecordKind.Chunk), out ReadOnlySpan<byte> value));
-        var reader = new ByteReader(value);
-        chunk = ChunkCodec.Decode(onode.Uid, number, ref reader);
-        reader.EnsureFullyConsumed();
-        AddLoadedChunk(onode, chunk);
+        chunk?.IsReferenced = true;
         return chunk;
     }
 
@@ -246,264 +163,159 @@ internal sealed class StoreCatalog
     public Chunk? ResolveChunk(Onode onode, uint number) =>
         onode.NewerSnapshot == 0 ? FindChunk(onode, number) : Clones.ResolveChunk(onode, number);
 
-    /// <summary>Marks the onode's own record dirty. Must be called before the record changes.</summary>
-    public void MarkDirty(Onode onode)
-    {
-        _writeBack.MarkDirty(onode);
-        onode.IsRecordDirty = true;
-    }
+    /// <summary>Returns a clone or the head that an onode refers to.</summary>
+    /// <returns>Null only if the index has missed.</returns>
+    public Onode? FindAdjacent(Onode onode, ulong snapshot) =>
+        Find(onode.Collection, snapshot == onode.OlderSnapshot ? onode.OlderId : onode.Id.AtSnapshot(snapshot))
+        ?? (_index.HasMissed ? null : throw new StoreFailedException($"{onode} refers to clone {snapshot:x}, which does not exist"));
+
+    /// <summary>Marks the onode dirty. Must be called before it changes.</summary>
+    public void MarkDirty(Onode onode) => _cache.MarkDirty(onode);
 
     /// <summary>Updates the cache weight of an onode. Must be called after its xattrs have changed.</summary>
     public void OnXattrsChanged(Onode onode) => _cache.UpdateWeight(onode);
 
     /// <summary>Puts an extent into a chunk, replacing any overlapping data.</summary>
-    public void PutExtent(Onode onode, uint number, in Extent extent)
+    public Chunk PutExtent(Onode onode, uint number, in Extent extent)
     {
         Chunk? chunk = FindChunk(onode, number);
         if (chunk is null)
         {
-            MarkDirty(onode);
-            chunk = new Chunk(onode.Uid, number);
-            AddLoadedChunk(onode, chunk);
-            onode.AddExtraChunk(number);
+            _cache.MarkDirty(onode);
+            onode.AddChunk(number);
+            _cache.Add(chunk = new Chunk(new ChunkId(onode.Uid, number)));
         }
 
-        MarkChunkDirty(onode, chunk);
         long before = DataBytes;
-        chunk.Put(extent, _accounting);
-        UpdateCloneBytes(onode, before);
+        PutExtent(chunk, extent);
+        UpdateOwnedBytes(onode, before);
+        return chunk;
     }
 
-    /// <summary>Replaces one of the chunk's extents with one that holds the same bytes at a different location.</summary>
-    public void ReplaceExtent(Onode onode, Chunk chunk, int at, in Extent replacement)
+    /// <summary>Gives a range of a chunk a new location. The range must already have data.</summary>
+    public void PutExtent(Chunk chunk, in Extent extent)
     {
-        MarkChunkDirty(onode, chunk);
-        chunk.Replace(at, replacement, _accounting);
+        _cache.MarkDirty(chunk);
+        chunk.Put(extent, _accounting);
+        _cache.UpdateWeight(chunk);
+        if (extent.IsStored)
+        {
+            SegmentRecords.AddOwner(extent.Slot, chunk.Id);
+        }
     }
 
-    /// <summary>Punches a hole in a chunk.</summary>
+    /// <summary>Punches a hole in a chunk, which must exist.</summary>
     public void PunchHole(Onode onode, uint number, int from, int to)
     {
         Chunk chunk = FindChunk(onode, number)!;
-        MarkChunkDirty(onode, chunk);
+        _cache.MarkDirty(chunk);
         long before = DataBytes;
         chunk.PunchHole(from, to, _accounting);
-        UpdateCloneBytes(onode, before);
-        if (number == 0 || !chunk.IsEmpty)
+        UpdateOwnedBytes(onode, before);
+        if (chunk.IsEmpty)
         {
-            return;
-        }
-
-        MarkDirty(onode);
-        onode.RemoveExtraChunk(number);
-        _cache.ChunksLoaded--;
-        if (chunk.IsInIndex)
-        {
-            _index.Delete(new IndexKey(onode.Uid, number, IndexRecordKind.Chunk));
+            _cache.MarkDirty(onode);
+            onode.RemoveChunk(number);
+            _cache.Delete(chunk);
         }
     }
 
     /// <summary>Freezes all changes at the start of a checkpoint.</summary>
     public void FreezeForCheckpoint()
     {
-        _writeBack.FreezeDirtyOnodes();
+        CatalogSummary summary = new(_ids.Next, ObjectCount, DataBytes, DefragmentationCredit, _staging.ListChunks());
+        var current = (summary.NextId, ObjectCount, DataBytes, DefragmentationCredit, summary.StagedChunks.Count);
+        if (current != _savedSummary || summary.StagedChunks.Count > 0)
+        {
+            summary.Encode(_records.BeginValue());
+            _records.Put(CatalogSummary.Key);
+            _savedSummary = current;
+        }
+
+        Collections.Flush();
+        SegmentRecords.Flush();
+        _cache.Freeze();
         Log.FreezeDirtyBlocks();
         _index.Freeze();
     }
 
-    /// <summary>Writes up to <paramref name="max"/> frozen onodes or log blocks to the index.</summary>
+    /// <summary>Writes up to <paramref name="max"/> frozen onodes, chunks or log blocks to the index.</summary>
     /// <returns>False if none remain.</returns>
-    public bool FlushFrozenEntries(int max) => _writeBack.FlushFrozenOnodes(max) || Log.FlushFrozenBlocks(max);
+    public bool FlushFrozenEntries(int max) => _cache.FlushFrozen(max) || Log.FlushFrozenBlocks(max);
 
     public void TrimCache() => _cache.Trim();
 
-    public byte[]? GetOmap(Onode onode, string key) => _omap.Get(onode.Uid, key);
-
-    public List<KeyValuePair<string, byte[]>> GetOmapRange(Onode onode, string? after, int max) => _omap.GetRange(onode.Uid, after, max);
-
-    public void SetOmap(Onode onode, string key, ReadOnlySpan<byte> value) => _omap.Set(onode.Uid, key, value);
-
-    public void RemoveOmap(Onode onode, string key) => _omap.Remove(onode.Uid, key);
-
-    public void ClearOmap(Onode onode) => _omap.Clear(onode.Uid);
-
-    public void CopyOmap(Onode from, Onode to) => _omap.Copy(from.Uid, to.Uid);
-
-    public byte[]? GetMeta(Collection collection, string key) => _meta.Get(collection.Meta, key);
-
-    public List<KeyValuePair<string, byte[]>> ListMeta(Collection collection, string from, string to) =>
-        [.. collection.Meta.EnumerateFrom(from).TakeWhile(e => Utf8Order.Instance.Compare(e.Key, to) < 0).Select(_meta.Read)];
-
-    public List<KeyValuePair<Eversion, byte[]>> ListLog(Collection collection) => Log.List(collection);
-
-    public void SetMeta(Collection collection, string key, ReadOnlySpan<byte> value) =>
-        _meta.Set(collection.Meta, collection.Id, key, value);
-
-    public void RemoveMeta(Collection collection, string key) => _meta.Remove(collection.Meta, key);
-
-    public void RemoveMetaRange(Collection collection, string from, string to) => _meta.RemoveRange(collection.Meta, from, to);
-
-    /// <summary>
-    /// Whether an index record belongs to a removed metadata entry. The names are in memory, so this needs no lookup in the index.
-    /// </summary>
-    public bool IsDeletedMeta(IndexKey key, ReadOnlySpan<byte> value)
+    /// <summary>Loads the part of the checkpoint that is kept in memory. The staged writes must have been loaded.</summary>
+    /// <exception cref="StoreFailedException">A record is invalid, or refers to one that does not exist.</exception>
+    public void Load()
     {
-        if (key.Kind != IndexRecordKind.Meta)
+        List<ChunkId> staged = [];
+        _index.ScanBlocking(new IndexScan([(byte)RecordKind.Summary], [(byte)RecordKind.Garbage], (key, value) =>
         {
-            return false;
-        }
-
-        var reader = new ByteReader(value);
-        return !_byId.TryGetValue(reader.ReadVarUInt(), out Collection? collection)
-            || !collection.Meta.TryGet(reader.ReadString(), out ulong entry)
-            || entry != key.Owner;
-    }
-
-    /// <summary>
-    /// Loads one record of the checkpoint. Records must come in the order of <see cref="IndexKey"/>. The caller adds them to the index
-    /// separately.
-    /// </summary>
-    /// <exception cref="StoreFailedException">The record is invalid, or refers to one that does not exist.</exception>
-    public void Load(IndexKey key, ReadOnlySpan<byte> value)
-    {
-        try
+            try
+            {
+                Load(key, value, staged);
+                return true;
+            }
+            catch (MalformedDataException e)
+            {
+                throw new StoreFailedException($"index record {Convert.ToHexStringLower(key)} is corrupt: {e.Message}", e);
+            }
+        }));
+        foreach (Collection collection in Collections.All)
         {
-            _ids.MarkUsed(key.Owner);
-            LoadRecord(key, value);
-        }
-        catch (MalformedDataException e)
-        {
-            throw new StoreFailedException($"index checkpoint record {key} is corrupt: {e.Message}", e);
-        }
-    }
-
-    /// <summary>Finishes loading after all records of the checkpoint have been read.</summary>
-    public void EndLoad()
-    {
-        _loadedClones.Clear();
-        _loadedClones.TrimExcess();
-        foreach (Collection collection in _byPg.Values)
-        {
-            collection.EndLoad();
             LogTable.EndLoad(collection);
         }
+
+        foreach (ChunkId id in staged)
+        {
+            foreach (Extent extent in (FindChunk(id)?.Extents.ToArray() ?? []).Where(static e => e.IsStaged))
+            {
+                _staging.AddReference(
+                    _staging.Contains(extent.Write) ? extent.Write : throw new StoreFailedException($"{extent.Write} is not in the WAL"),
+                    id);
+            }
+        }
     }
 
-    private void LoadRecord(IndexKey key, ReadOnlySpan<byte> value)
+    private void Load(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, List<ChunkId> staged)
     {
-        var reader = new ByteReader(value);
-        switch (key.Kind)
+        switch ((RecordKind)key[0])
         {
-            case IndexRecordKind.Collection:
-                var collection = new Collection(key.Owner, new PgId(reader.ReadVarInt(), reader.ReadVarUInt32()));
-                _byPg.Add(collection.Pg, collection);
-                _byId.Add(collection.Id, collection);
+            case RecordKind.Summary:
+                (_ids.Next, ObjectCount, _accounting.DataBytes, DefragmentationCredit, List<ChunkId> chunks) = CatalogSummary.Decode(value);
+                _savedSummary = (_ids.Next, ObjectCount, DataBytes, DefragmentationCredit, chunks.Count);
+                staged.AddRange(chunks);
                 break;
-            case IndexRecordKind.Meta:
-                ulong owner = reader.ReadVarUInt();
-                if (!_byId.TryGetValue(owner, out Collection? metaOwner))
-                {
-                    throw new MalformedDataException($"metadata entry refers to collection {owner}, which does not exist");
-                }
-
-                metaOwner.Meta.Set(reader.ReadString(), key.Owner);
-                break;
-            case IndexRecordKind.Onode:
-                OnodeSummary summary = OnodeCodec.DecodeSummary(key.Owner, value);
-                if (!_byId.TryGetValue(summary.Collection, out Collection? onodeOwner))
-                {
-                    throw new MalformedDataException($"onode refers to collection {summary.Collection}, which does not exist");
-                }
-
-                if (summary.Pool != onodeOwner.Pg.Pool)
-                {
-                    throw new MalformedDataException($"onode belongs to pool {summary.Pool} but is in pg {onodeOwner.Pg}");
-                }
-
-                onodeOwner.AddLoadedObject(summary.SortKey, summary.IsClone);
-                ObjectCount++;
-                if (summary.IsClone)
-                {
-                    _loadedClones.Enqueue((key.Owner, onodeOwner));
-                }
-
-                LoadExtents(summary.First, summary.IsClone ? onodeOwner : null);
-                break;
-            case IndexRecordKind.Chunk:
-                LoadExtents(ChunkCodec.Decode(key.Owner, key.Item, ref reader), FindLoadedCloneCollection(key.Owner));
-                break;
-            case IndexRecordKind.Omap:
-                ulong uid = reader.ReadVarUInt();
-                _omap.Load(uid, reader.ReadString(), key.Owner);
-                break;
-            case IndexRecordKind.Log:
-                ulong logOwnerId = reader.ReadVarUInt();
-                if (!_byId.TryGetValue(logOwnerId, out Collection? logOwner))
-                {
-                    throw new MalformedDataException($"log block refers to collection {logOwnerId}, which does not exist");
-                }
-
-                LogTable.Load(logOwner, key.Owner, value);
+            case RecordKind.SegmentUsage:
+                SegmentRecords.LoadUsage(key, value);
                 break;
             default:
-                throw new MalformedDataException($"unknown record kind {(uint)key.Kind}");
+                Collections.Load(key, value);
+                break;
         }
     }
 
-    /// <returns>Null if the onode is not a clone.</returns>
-    private Collection? FindLoadedCloneCollection(ulong uid)
+    private Onode? Load(ulong keyspace, Collection collection, ObjectId id)
     {
-        while (_loadedClones.TryPeek(out var clone) && clone.Uid <= uid)
+        if (!_index.TryGet(_records.Key.Onode(keyspace, id), out ReadOnlySpan<byte> value))
         {
-            if (clone.Uid == uid)
-            {
-                return clone.Collection;
-            }
-
-            _loadedClones.Dequeue();
+            return null;
         }
 
-        return null;
+        Onode onode = OnodeCodec.Decode(keyspace, collection, id, value);
+        _cache.Add(onode);
+        return onode;
     }
 
-    /// <param name="cloneOwner">The collection, if the chunk belongs to a clone.</param>
-    private void LoadExtents(Chunk chunk, Collection? cloneOwner)
+    private void UpdateOwnedBytes(Onode changed, long dataBytesBefore)
     {
-        cloneOwner?.CloneBytes += chunk.DataBytes;
-        foreach (ref readonly Extent extent in chunk.Extents)
+        if (changed.IsClone && DataBytes != dataBytesBefore)
         {
-            if (extent.IsStaged && !_staging.Contains(extent.Write))
-            {
-                throw new MalformedDataException($"staged write {extent.Write} is not in the WAL");
-            }
-
-            _accounting.Add(chunk, extent);
-        }
-    }
-
-    private void UpdateCloneBytes(Onode changed, long dataBytesBefore)
-    {
-        if (changed.IsClone)
-        {
+            _cache.MarkDirty(changed);
+            changed.OwnedBytes += DataBytes - dataBytesBefore;
             changed.Collection.CloneBytes += DataBytes - dataBytesBefore;
+            changed.Collection.IsDirty = true;
         }
-    }
-
-    private void AddLoadedChunk(Onode onode, Chunk chunk)
-    {
-        onode.AddLoadedChunk(chunk);
-        _cache.ChunksLoaded++;
-    }
-
-    private void MarkChunkDirty(Onode onode, Chunk chunk)
-    {
-        if (chunk.Number == 0)
-        {
-            MarkDirty(onode);
-            return;
-        }
-
-        _writeBack.MarkDirty(onode);
-        chunk.IsDirty = true;
     }
 }

@@ -15,7 +15,7 @@ internal sealed unsafe class AlignedBuffer(int capacity) : IDisposable
     /// <summary>The entire buffer, for callers that cannot use a span. It is valid only until the buffer is disposed.</summary>
     public Memory<byte> Memory => new BufferMemoryManager(this).Memory;
 
-    public IoBuffer AsIoBuffer(int length) => new(_pointer, length);
+    public IoBuffer AsIoBuffer(int length, int offset = 0) => new(_pointer + offset, length);
 
     /// <summary>Returns a handle to the memory. The memory never moves, so disposing the handle does nothing.</summary>
     public MemoryHandle Pin(int offset) => new(_pointer + offset);

@@ -57,7 +57,7 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     /// Writes the directory durably. After a failure, the next write uses the same slot, because the other one holds the only intact copy.
     /// </summary>
     /// <exception cref="DiskFullException">There are too many files.</exception>
-    public void Write(SortedDictionary<string, DeviceInode> files)
+    public void Write(IReadOnlyDictionary<string, DeviceInode> files)
     {
         var content = new ArrayBufferWriter<byte>();
         var writer = new ByteWriter(content);
@@ -66,8 +66,9 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         {
             writer.WriteString(name);
             writer.WriteVarInt(inode.Length);
-            writer.WriteVarUInt((ulong)inode.Runs.Length);
-            foreach (AllocationUnitRange run in inode.Runs)
+            AllocationUnitRange[] runs = inode.Runs; // The file may be growing.
+            writer.WriteVarUInt((ulong)runs.Length);
+            foreach (AllocationUnitRange run in runs)
             {
                 writer.WriteVarUInt((ulong)run.Start);
                 writer.WriteVarUInt((ulong)run.Count);

@@ -64,7 +64,7 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
 
     public FileLocation? FindPhysicalLocation(long offset, int length, bool isToWrite)
     {
-        if (offset + length > Length || (isToWrite && inode.IsDirty))
+        if (offset + length > Length || (isToWrite && storage.IsDirty(inode)))
         {
             return null;
         }
@@ -115,7 +115,10 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
     public void Sync()
     {
         storage.Device.Sync();
-        storage.SyncIfDirty(inode);
+        if (storage.IsDirty(inode))
+        {
+            storage.SyncDirectory("");
+        }
     }
 
     public void Dispose()

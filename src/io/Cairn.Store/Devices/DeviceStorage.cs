@@ -1,3 +1,5 @@
+using System.Collections.Immutable;
+
 namespace Cairn.Store.Devices;
 
 /// <summary>
@@ -11,7 +13,7 @@ internal sealed class DeviceStorage : IBlockStorage
 
     private readonly DeviceLayout _layout;
     private readonly DeviceDirectory _directory;
-    private readonly SortedDictionary<string, DeviceInode> _files;
+    private readonly ImmutableSortedDictionary<string, DeviceInode>.Builder _files;
     private readonly UnitAllocator _free;
     private readonly List<AllocationUnitRange> _released = [];
 
@@ -19,6 +21,13 @@ internal sealed class DeviceStorage : IBlockStorage
     private readonly UnitAllocator _reserve = new(0);
     private readonly int _reserveUnits;
     private readonly Lock _lock = new();
+
+    /// <summary>Orders the writes of the directory. They do not hold the other lock, which client I/O needs to open a segment.</summary>
+    private readonly Lock _writeLock = new();
+
+    /// <summary>The number of changes to the directory, and how many of them are durable.</summary>
+    private long _changes;
+    private long _durableChanges;
 
     /// <param name="device">The device. This object takes ownership of it.</param>
     /// <exception cref="StoreFormatException">The device contains no store, or one with an unsupported version.</exception>
@@ -30,7 +39,7 @@ internal sealed class DeviceStorage : IBlockStorage
             ErrorCode.StoreNotFound,
             $"no store found on {device.Name}; check that this is the right device, or run 'cairn-osd mkfs' if this is a new OSD");
         _directory = new DeviceDirectory(device, _layout);
-        _files = _directory.Read();
+        _files = _directory.Read().ToImmutableSortedDictionary(StringComparer.Ordinal).ToBuilder();
         device.Sync(); // A killed process may have left the directory unsynced, and the next write replaces the older copy.
         AllocateDirectory();
         _free = new UnitAllocator(_layout.Units);
@@ -87,7 +96,7 @@ internal sealed class DeviceStorage : IBlockStorage
                     throw new FileNotFoundException($"{DeviceName}:{name} is missing", name);
                 }
 
-                _files.Add(name, inode = new DeviceInode { IsDirty = true });
+                _files.Add(name, inode = new DeviceInode { LastChange = ++_changes });
             }
 
             return new DeviceFile(this, name, inode);
@@ -101,6 +110,7 @@ internal sealed class DeviceStorage : IBlockStorage
             if (_files.Remove(name, out DeviceInode? inode))
             {
                 _released.AddRange(inode.Runs);
+                _changes++;
             }
         }
     }
@@ -120,6 +130,7 @@ internal sealed class DeviceStorage : IBlockStorage
             }
 
             _files.Add(to, inode);
+            _changes++;
         }
     }
 
@@ -135,9 +146,28 @@ internal sealed class DeviceStorage : IBlockStorage
 
     public void SyncDirectory(string directory)
     {
-        lock (_lock)
+        lock (_writeLock)
         {
-            WriteDirectory();
+            ImmutableSortedDictionary<string, DeviceInode> files;
+            (long changes, int released) = (0, 0);
+            lock (_lock)
+            {
+                (files, changes, released) = (_files.ToImmutable(), _changes, _released.Count);
+            }
+
+            if (changes == _durableChanges)
+            {
+                return;
+            }
+
+            _directory.Write(files);
+            lock (_lock)
+            {
+                _released[..released].ForEach(_free.Release);
+                _released.RemoveRange(0, released);
+                RefillReserve();
+                Volatile.Write(ref _durableChanges, changes);
+            }
         }
     }
 
@@ -149,25 +179,13 @@ internal sealed class DeviceStorage : IBlockStorage
     /// </param>
     internal void ExtendFile(DeviceInode inode, long length, string name, bool isPreallocation)
     {
-        if (length <= inode.Length)
+        if (length > inode.Length && !TryExtend(inode, length, mayUseReserve: false))
         {
-            return;
-        }
-
-        lock (_lock)
-        {
-            int missing = (int)((length + _layout.UnitBytes - 1) / _layout.UnitBytes) - inode.Units;
-            if (missing > 0)
+            SyncDirectory(""); // This frees the units of deleted files, which have their space even if the file system is full.
+            if (!TryExtend(inode, length, mayUseReserve: !isPreallocation))
             {
-                inode.Runs =
-                [
-                    .. inode.Runs,
-                    .. Allocate(missing, isPreallocation) ?? throw new DiskFullException($"{DeviceName}:{name}: no space left on device"),
-                ];
+                throw new DiskFullException($"{DeviceName}:{name}: no space left on device");
             }
-
-            inode.Length = Math.Max(inode.Length, length); // Another thread may have grown the file concurrently.
-            inode.IsDirty = true;
         }
     }
 
@@ -188,13 +206,8 @@ internal sealed class DeviceStorage : IBlockStorage
         throw new EndOfStreamException($"{DeviceName}: offset is {offset} bytes past the end of the file");
     }
 
-    internal void SyncIfDirty(DeviceInode inode)
-    {
-        if (inode.IsDirty)
-        {
-            SyncDirectory("");
-        }
-    }
+    /// <summary>Whether the file's length or units have changed since the directory was last made durable.</summary>
+    internal bool IsDirty(DeviceInode inode) => inode.LastChange > Volatile.Read(ref _durableChanges);
 
     /// <summary>Allocates the directory slots, which are sparse in stores created by earlier releases.</summary>
     private void AllocateDirectory()
@@ -209,15 +222,20 @@ internal sealed class DeviceStorage : IBlockStorage
         }
     }
 
-    private List<AllocationUnitRange>? Allocate(int units, bool isPreallocation)
+    private bool TryExtend(DeviceInode inode, long length, bool mayUseReserve)
     {
-        try
+        lock (_lock)
         {
-            return Allocate(units) ?? (isPreallocation ? null : _reserve.Allocate(units));
-        }
-        catch (DiskFullException) when (!isPreallocation && _reserve.Count >= units)
-        {
-            return _reserve.Allocate(units);
+            int missing = (int)((length + _layout.UnitBytes - 1) / _layout.UnitBytes) - inode.Units;
+            if ((missing <= 0 ? [] : TryAllocate(missing) ?? (mayUseReserve ? _reserve.Allocate(missing) : null)) is not { } runs)
+            {
+                return false;
+            }
+
+            inode.LastChange = ++_changes;
+            runs.ForEach(inode.Append);
+            inode.Length = Math.Max(inode.Length, length); // Another thread may have grown the file concurrently.
+            return true;
         }
     }
 
@@ -226,61 +244,27 @@ internal sealed class DeviceStorage : IBlockStorage
     {
         for (int units = Math.Min(_reserveUnits - _reserve.Count, _free.Count); units > 0; units /= 2)
         {
-            try
+            if (TryAllocate(units) is { } runs)
             {
-                AllocateFromFreeList(units)?.ForEach(_reserve.Release);
+                runs.ForEach(_reserve.Release);
                 return;
             }
-            catch (DiskFullException)
-            {
-                // Try again with fewer units.
-            }
         }
     }
 
-    private List<AllocationUnitRange>? Allocate(int units)
-    {
-        try
-        {
-            if (AllocateFromFreeList(units) is { } runs)
-            {
-                return runs;
-            }
-        }
-        catch (DiskFullException) when (_released.Count > 0)
-        {
-            // The file system under a sparse file is full, but the units of deleted files still have their space.
-        }
-
-        WriteDirectory();
-        return AllocateFromFreeList(units);
-    }
-
-    private List<AllocationUnitRange>? AllocateFromFreeList(int units)
+    /// <returns>Null if there are not enough free units, or the file system under a sparse file has no space for them.</returns>
+    private List<AllocationUnitRange>? TryAllocate(int units)
     {
         List<AllocationUnitRange>? runs = _free.Allocate(units);
         try
         {
             runs?.ForEach(run => Device.Allocate(_layout.GetUnitOffset(run.Start), (long)run.Count * _layout.UnitBytes));
+            return runs;
         }
         catch (DiskFullException)
         {
             runs!.ForEach(_free.Release);
-            throw;
-        }
-
-        return runs;
-    }
-
-    private void WriteDirectory()
-    {
-        _directory.Write(_files);
-        _released.ForEach(_free.Release);
-        _released.Clear();
-        RefillReserve();
-        foreach (DeviceInode inode in _files.Values)
-        {
-            inode.IsDirty = false;
+            return null;
         }
     }
 }

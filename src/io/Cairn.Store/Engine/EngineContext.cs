@@ -2,6 +2,7 @@ using Cairn.Store.Catalog;
 using Cairn.Store.Devices;
 using Cairn.Store.Index;
 using Cairn.Store.Layout;
+using Cairn.Store.Maintenance;
 using Cairn.Store.Reading;
 using Cairn.Store.Segments;
 using Cairn.Store.Staging;
@@ -23,12 +24,13 @@ internal sealed class EngineContext : IDisposable
     /// </summary>
     private const int SpareWalFiles = 3;
 
-    /// <summary>
-    /// The space that an index needs as a multiple of its runs: twice their size during a merge, plus the spill files, which hold larger
-    /// records and garbage.
-    /// </summary>
-    private const int IndexSpaceFactor = 6;
+    /// <summary>A table addresses its pages with 16 bits.</summary>
+    private const int MaxTableBytes = 32 << 20;
 
+    /// <summary>An estimate for a record that has changed but has not been encoded yet.</summary>
+    private const int DirtyRecordBytes = 128;
+
+    private readonly Lock _manifestLock = new();
     private readonly TaskCompletionSource<StoreFailedException> _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private int _waiters;
@@ -42,16 +44,19 @@ internal sealed class EngineContext : IDisposable
         MaxStagedBytes = Math.Min(options.MaxStagedBytes, Math.Max(StagedBytesFloor, superblock.CapacityBytes / 32));
         long walBudget = Math.Min(superblock.CapacityBytes / 8, (storage.FastBytes / 16) ?? long.MaxValue);
         MaxWalBytes = Math.Min(options.MaxWalBytes, Math.Max(walBudget, 4L * superblock.WalFileBytes));
-        // Writers stall once the WAL has grown by twice its limit since a checkpoint began, and the earlier part is retained until the
-        // checkpoint ends.
-        MaxIndexBytes = (storage.FastBytes - (4 * (MaxWalBytes + superblock.WalFileBytes))) / IndexSpaceFactor;
-        long metadataBytes = storage.FastBytes is null ? MaxWalBytes + superblock.CapacityBytes / 32 : 0; // Space for the WAL and index.
+        long metadataBytes = storage.FastBytes is null ? MaxWalBytes + (superblock.CapacityBytes / StoreSpace.IndexShareDivisor) : 0;
+        (Space, CleanerPacer, MergePacer) = (new StoreSpace(this), new WritePacer(StoreLock), new WritePacer(StoreLock));
+        TableBytes = options.IndexTableBytes > 0 ? options.IndexTableBytes : Math.Min(superblock.SegmentBytes, MaxTableBytes);
+        MaxChangeBytes = options.IndexMemoryBytes / 4;
+        Buffers = new AlignedBufferPool(options.MaxInFlightBytes / 4);
         Segments = new SegmentTable(storage, superblock.SegmentBytes, (int)Math.Max(
             8, (superblock.CapacityBytes - metadataBytes) / superblock.SegmentBytes), metadataBytes);
-        Index = new IndexStore(storage, options.IndexMemoryBytes, manifest.Runs.Sum(static r => r.Entries), options.IndexPool);
+        TableFiles = new TableFiles(storage, manifest.NextTable);
+        Index = new IndexStore(TableFiles, Buffers, options.IndexMemoryBytes, options.IndexPool) { Runs = manifest.Runs };
+        IndexReader = new IndexReader(this);
         Cache = new DataBlockCache(options.MaxCacheBytes);
         Catalog = new StoreCatalog(Index, Segments, Staging, Cache, options.OnodeCacheSize);
-        Applier = new TransactionApplier(Catalog);
+        Applier = new TransactionApplier(Catalog, Index);
         WalFileManager = new WalFileManager(
             storage,
             superblock.WalFileBytes,
@@ -59,7 +64,6 @@ internal sealed class EngineContext : IDisposable
             storage.HasSharedSync && superblock.SegmentBytes >= superblock.WalFileBytes ? Segments : null,
             StoreLock);
         StagedBlobPool = new StagedBlobPool(MaxStagedBytes);
-        Buffers = new AlignedBufferPool(options.MaxInFlightBytes / 4);
         ReadBufferPool = options.ReadBufferPool ?? new ReadBufferPool(options.MaxReadBytes);
     }
 
@@ -85,14 +89,28 @@ internal sealed class EngineContext : IDisposable
     /// <summary>The WAL growth since the last checkpoint that triggers the next one.</summary>
     public long MaxWalBytes { get; }
 
-    /// <summary>The size limit for the index runs on a fast device, or null if there is no such device.</summary>
-    public long? MaxIndexBytes { get; }
+    /// <summary>The size of the changes to the index that triggers a checkpoint.</summary>
+    public long MaxChangeBytes { get; set; }
 
-    /// <summary>The fraction of <see cref="MaxIndexBytes"/> in use, or 0 if there is no fast device.</summary>
-    public double IndexUsage => MaxIndexBytes is { } max ? (double)Manifest.RunBytes / Math.Max(max, 1) : 0;
+    public long ChangeBytes => Index.ChangeBytes + ((long)Catalog.DirtyCount * DirtyRecordBytes);
 
-    /// <summary>Whether the index is so large that the space of deleted records should be reclaimed soon.</summary>
-    public bool IsIndexNearlyFull => IndexUsage > 0.75;
+    /// <summary>Whether all further changes must wait for the next checkpoint to begin.</summary>
+    public bool AreChangesAtLimit => ChangeBytes > 2 * MaxChangeBytes;
+
+    /// <summary>The size at which a table of the index is closed.</summary>
+    public int TableBytes { get; }
+
+    public StoreSpace Space { get; }
+
+    /// <summary>Counts the bytes of data that are written.</summary>
+    public WritePacer CleanerPacer { get; }
+
+    /// <summary>Counts the bytes that are added to the index.</summary>
+    public WritePacer MergePacer { get; }
+
+    public TableFiles TableFiles { get; }
+
+    public IndexReader IndexReader { get; }
 
     public Manifest Manifest { get; private set; }
 
@@ -133,11 +151,49 @@ internal sealed class EngineContext : IDisposable
 
     public bool HasFailed => _failed.Task.IsCompleted;
 
-    /// <summary>Durably installs a manifest as the current one.</summary>
-    public void PublishManifest(Manifest manifest)
+    /// <summary>Durably replaces the manifest. One of an older format changes only in memory until it has been converted.</summary>
+    public void UpdateManifest(Func<Manifest, Manifest> change)
     {
-        manifest.Write(Storage);
-        Manifest = manifest;
+        lock (_manifestLock)
+        {
+            Manifest manifest = change(Manifest) with { NextTable = TableFiles.NextId };
+            if (manifest.LegacyRuns is null)
+            {
+                WriteManifest(manifest);
+            }
+
+            lock (StoreLock)
+            {
+                (Manifest, Index.Runs) = (manifest, manifest.Runs);
+            }
+        }
+    }
+
+    public IndexRunWriter CreateRunWriter() => new(TableFiles, TableBytes, () => FreeSpaceForIndex(isUrgent: true));
+
+    /// <summary>Deletes the file of a free segment, because data may have taken all of the device before the index grew.</summary>
+    /// <param name="isUrgent">Whether the store would fail otherwise. If so, even the slots for cleaning are given up.</param>
+    /// <returns>False if there is no such segment.</returns>
+    public bool FreeSpaceForIndex(bool isUrgent)
+    {
+        Segment? segment;
+        lock (StoreLock)
+        {
+            segment = Storage.FastBytes is null ? Segments.AcquireForDeletion(isUrgent) : null;
+        }
+
+        if (segment is null)
+        {
+            return false;
+        }
+
+        Storage.Delete(SegmentTable.GetFileName(segment.Slot));
+        lock (StoreLock)
+        {
+            Segments.ReturnSlot(segment, file: null);
+        }
+
+        return true;
     }
 
     public void ThrowIfFailed()
@@ -182,15 +238,35 @@ internal sealed class EngineContext : IDisposable
 
     public void Dispose()
     {
-        Index.Dispose();
         lock (StoreLock)
         {
+            Index.Dispose();
             Cache.Dispose();
         }
 
+        TableFiles.Dispose();
         Segments.Dispose();
         Buffers.Dispose();
         Storage.Dispose();
+    }
+
+    private void WriteManifest(Manifest manifest)
+    {
+        while (true)
+        {
+            try
+            {
+                manifest.Write(Storage);
+                return;
+            }
+            catch (DiskFullException)
+            {
+                if (!FreeSpaceForIndex(isUrgent: true))
+                {
+                    throw;
+                }
+            }
+        }
     }
 
     /// <summary>A waiter registration, which ends when it is disposed.</summary>

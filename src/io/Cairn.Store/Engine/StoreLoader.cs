@@ -1,3 +1,4 @@
+using Cairn.Store.Conversion;
 using Cairn.Store.Devices;
 using Cairn.Store.Extents;
 using Cairn.Store.Index;
@@ -11,12 +12,10 @@ using Cairn.Store.Wal;
 namespace Cairn.Store.Engine;
 
 /// <summary>
-/// Opens a store. It loads the index from the newest checkpoint's runs, then replays the later transactions from the WAL.
+/// Opens a store. It reads a small part of the newest checkpoint, then replays the later transactions from the WAL.
 /// </summary>
 internal static class StoreLoader
 {
-    private const int GrowthCheckInterval = 1024;
-
     /// <param name="destage">
     /// Whether to move small writes to segments during replay, and to upgrade the format version. It is false for a store that is only
     /// inspected.
@@ -34,9 +33,16 @@ internal static class StoreLoader
         var engine = new EngineContext(storage, superblock, options, manifest);
         try
         {
-            DeleteOrphanedRuns(storage, manifest);
+            DeleteOrphanedTables(storage, manifest);
+            manifest.Tables.ToList().ForEach(engine.TableFiles.Open);
             ReclaimWalFiles(engine);
             Replay(engine, superblock, manifest, destage);
+            if (destage && manifest.LegacyRuns is not null)
+            {
+                engine.UpdateManifest(static converted => converted with { LegacyRuns = null });
+                DeleteOrphanedTables(storage, engine.Manifest);
+            }
+
             if (destage && superblock.Version < Superblock.FormatVersion)
             {
                 superblock.Write(storage); // This must precede any write that an older release cannot read.
@@ -63,18 +69,13 @@ internal static class StoreLoader
         }
     }
 
-    /// <summary>Deletes runs left by a crash, which the manifest does not reference yet or no longer references.</summary>
-    private static void DeleteOrphanedRuns(IBlockStorage storage, Manifest manifest)
+    /// <summary>Deletes the files that the manifest does not refer to yet or no longer, and the scratch files of older releases.</summary>
+    private static void DeleteOrphanedTables(IBlockStorage storage, Manifest manifest)
     {
-        HashSet<string> referenced = [.. manifest.Runs.Select(static r => IndexRunFormat.GetFileName(r.Id))];
-        foreach (string name in storage.List("index").Select(static n => "index/" + n)
-            .Where(n => n.EndsWith(".run", StringComparison.Ordinal)))
-        {
-            if (!referenced.Contains(name))
-            {
-                storage.Delete(name);
-            }
-        }
+        IEnumerable<ulong> referenced = manifest.LegacyRuns?.Select(static r => r.Id) ?? manifest.Tables.Select(static t => t.Id);
+        storage.List("index")
+            .Where(static n => n.EndsWith(".run", StringComparison.Ordinal) || n.StartsWith("spill.", StringComparison.Ordinal))
+            .Select(static n => "index/" + n).Except(referenced.Select(IndexTable.GetFileName)).ToList().ForEach(storage.Delete);
     }
 
     /// <summary>
@@ -135,7 +136,12 @@ internal static class StoreLoader
         }
 
         SyncRecoveredFiles(engine.Storage, wal);
-        LoadIndex(engine, manifest);
+        if (manifest.LegacyRuns is { } legacyRuns)
+        {
+            new IndexConverter(engine, legacyRuns).Run();
+        }
+
+        engine.Catalog.Load();
         engine.Segments.RebuildSegmentStates();
         engine.Sequence = manifest.Sequence;
         if (next > manifest.Sequence + 1)
@@ -144,7 +150,6 @@ internal static class StoreLoader
         }
 
         engine.Segments.RebuildSegmentStates();
-        engine.Index.GrowIfNeeded();
         engine.WalFileManager.Initialize(wal.Files, Math.Max(wal.LastNumber, manifest.WalFile - 1));
     }
 
@@ -174,11 +179,6 @@ internal static class StoreLoader
             StageWrites(engine, record);
             engine.Applier.Apply(record.Pg, record.Transaction, record.Placements);
             engine.Sequence = record.Sequence;
-            if (record.Sequence % GrowthCheckInterval == 0)
-            {
-                engine.Index.GrowIfNeeded();
-            }
-
             if (engine.Staging.MemoryBytes > maxStaged)
             {
                 destager?.Run(ulong.MaxValue, () => engine.Staging.MemoryBytes < maxStaged / 2);
@@ -209,22 +209,5 @@ internal static class StoreLoader
         {
             engine.Staging.Add(blob);
         }
-    }
-
-    private static void LoadIndex(EngineContext engine, Manifest manifest)
-    {
-        using var runs = new IndexRunMerger(engine.Storage, manifest.Runs);
-        using var index = new IndexLoader(engine.Index);
-        while (runs.MoveNext())
-        {
-            if (!runs.IsTombstone)
-            {
-                engine.Catalog.Load(runs.Key, runs.Value);
-                index.Add(runs.Key, runs.Value);
-            }
-        }
-
-        engine.Catalog.EndLoad();
-        index.Complete();
     }
 }

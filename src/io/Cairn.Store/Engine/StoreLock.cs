@@ -42,6 +42,26 @@ internal sealed class StoreLock
         }
     }
 
+    /// <summary>Releases the lock for a while. Startup runs the same code without holding it.</summary>
+    public void RunUnlocked(Action action)
+    {
+        if (!Monitor.IsEntered(this))
+        {
+            action();
+            return;
+        }
+
+        Monitor.Exit(this);
+        try
+        {
+            action();
+        }
+        finally
+        {
+            _ = Enter();
+        }
+    }
+
     public readonly ref struct Scope(StoreLock gate)
     {
         public void Dispose() => Monitor.Exit(gate);

@@ -1,19 +1,20 @@
 using System.Runtime.InteropServices;
+using Cairn.Objects.Binary;
+using Cairn.Store.Catalog;
 
 namespace Cairn.Store.Extents;
 
 /// <summary>The extents of one chunk of an object, sorted by offset and without overlap. Gaps read as zeroes.</summary>
-internal sealed class Chunk(ulong uid, uint number)
+internal sealed class Chunk(ChunkId id) : CachedRecord
 {
+    private const int ExtentsPerWeight = 8;
+
     // Small objects have one extent. Stored inline it costs one cache miss, and in a list it would cost three.
     private Extent _inlineExtent;
     private Extent[]? _extentArray;
     private int _count;
 
-    /// <summary>The onode ID of the object.</summary>
-    public ulong Uid { get; } = uid;
-
-    public uint Number { get; } = number;
+    public ChunkId Id { get; } = id;
 
     /// <summary>The extents. The span is invalid once the chunk changes.</summary>
     public ReadOnlySpan<Extent> Extents => MutableExtents;
@@ -35,25 +36,20 @@ internal sealed class Chunk(ulong uid, uint number)
         }
     }
 
-    /// <summary>Whether the chunk differs from its index record, or has none yet. A first chunk is part of its onode's record.</summary>
-    public bool IsDirty { get; set; }
-
-    public bool IsInIndex { get; set; }
+    public override int ExtraWeight => _count / ExtentsPerWeight;
 
     private Span<Extent> MutableExtents =>
         _extentArray is null ? MemoryMarshal.CreateSpan(ref _inlineExtent, _count) : _extentArray.AsSpan(0, _count);
 
+    public override RecordKey GetKey(RecordKey key) => key.Chunk(Id);
+
+    public override void Encode(ByteWriter writer) => ChunkCodec.Encode(this, writer);
+
+    /// <summary>Makes room for extents that will be appended.</summary>
+    public void Reserve(int count) => _extentArray = count > 1 ? new Extent[count] : null;
+
     /// <summary>Inserts the extent, replacing any overlapping data.</summary>
     public void Put(in Extent extent, ExtentAccounting accounting) => Replace(extent.Offset, extent.End, extent, accounting);
-
-    /// <summary>Replaces an extent with one that covers the same range.</summary>
-    public void Replace(int at, in Extent replacement, ExtentAccounting accounting)
-    {
-        ref Extent old = ref MutableExtents[at];
-        accounting.Add(this, replacement);
-        accounting.Remove(old, old);
-        old = replacement;
-    }
 
     /// <summary>Punches a hole.</summary>
     public void PunchHole(int from, int to, ExtentAccounting accounting) => Replace(from, to, null, accounting);

@@ -39,10 +39,12 @@ internal static class ChunkCodec
         }
     }
 
-    public static Chunk Decode(ulong uid, uint number, ref ByteReader reader)
+    public static Chunk Decode(ChunkId id, ReadOnlySpan<byte> value)
     {
-        var chunk = new Chunk(uid, number) { IsInIndex = true };
+        var reader = new ByteReader(value);
+        var chunk = new Chunk(id) { IsInIndex = true };
         int count = reader.ReadCount(ExtentLayout.ChunkBytes);
+        chunk.Reserve(count);
         int end = 0;
         for (int i = 0; i < count; i++)
         {
@@ -61,45 +63,8 @@ internal static class ChunkCodec
             });
         }
 
+        reader.EnsureFullyConsumed();
         return chunk;
-    }
-
-    /// <summary>Whether an encoded chunk has data in one of the segments. It allocates nothing.</summary>
-    public static bool UsesAnySegment(ref ByteReader reader, HashSet<int> slots)
-    {
-        for (int count = reader.ReadCount(ExtentLayout.ChunkBytes); count > 0; count--)
-        {
-            reader.ReadVarUInt(); // Gap and length.
-            reader.ReadVarUInt();
-            byte kind = reader.ReadByte();
-            if (kind == Hole)
-            {
-                continue;
-            }
-
-            if (kind == Staged)
-            {
-                reader.ReadVarUInt(); // Transaction, write and position.
-                reader.ReadVarUInt();
-                reader.ReadVarUInt();
-                continue;
-            }
-
-            if (slots.Contains(reader.ReadCount(int.MaxValue)))
-            {
-                return true;
-            }
-
-            reader.ReadVarUInt(); // Position and skip.
-            reader.ReadVarUInt();
-            for (int sums = ExtentLayout.GetChecksumUnitCount(
-                reader.ReadCount(ExtentLayout.ChunkBytes + ExtentLayout.UnitBytes)); sums > 0; sums--)
-            {
-                reader.ReadUInt32();
-            }
-        }
-
-        return false;
     }
 
     public static void EncodeLocation(in Extent extent, ByteWriter writer)

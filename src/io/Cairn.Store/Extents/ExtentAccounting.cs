@@ -8,9 +8,9 @@ namespace Cairn.Store.Extents;
 /// Accounts for extents as they are added and removed: data bytes, live bytes per segment, references to staged writes, and cached units.
 /// Guarded by the store's lock.
 /// </summary>
-internal sealed class ExtentAccounting(SegmentTable segments, StagingTable staging, DataBlockCache cache)
+internal sealed class ExtentAccounting(SegmentTable segments, SegmentRecords records, StagingTable staging, DataBlockCache cache)
 {
-    public long DataBytes { get; private set; }
+    public long DataBytes { get; set; }
 
     public void Add(Chunk chunk, in Extent extent)
     {
@@ -22,11 +22,11 @@ internal sealed class ExtentAccounting(SegmentTable segments, StagingTable stagi
         DataBytes += extent.Length;
         if (extent.IsStored)
         {
-            segments.AdjustLiveBytes(extent, +1);
+            records.OnUsageChanged(segments.AdjustLiveBytes(extent.Slot, extent.Length));
         }
         else
         {
-            staging.AddReference(extent.Write, chunk.Uid, chunk.Number);
+            staging.AddReference(extent.Write, chunk.Id);
         }
     }
 
@@ -41,7 +41,7 @@ internal sealed class ExtentAccounting(SegmentTable segments, StagingTable stagi
         DataBytes -= extent.Length;
         if (extent.IsStored)
         {
-            segments.AdjustLiveBytes(extent, -1);
+            records.OnUsageChanged(segments.AdjustLiveBytes(extent.Slot, -extent.Length));
             cache.Invalidate(released, segments[released.Slot].Generation);
         }
         else

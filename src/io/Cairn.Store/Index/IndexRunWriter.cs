@@ -1,107 +1,56 @@
-using System.Buffers.Binary;
-using Cairn.Common;
-using Cairn.Store.Devices;
-
 namespace Cairn.Store.Index;
 
-/// <summary>Writes a run, in key order. <see cref="Add"/> only copies into memory; <see cref="WriteBlockIfFull"/> does the I/O.</summary>
-internal sealed class IndexRunWriter : IDisposable
+/// <summary>Writes a run as tables of bounded size.</summary>
+/// <param name="freeSpace">Called when the disk is full. It returns whether it has freed any space.</param>
+internal sealed class IndexRunWriter(TableFiles files, long tableBytes, Func<bool> freeSpace) : IDisposable
 {
-    private readonly IBlockStorage _storage;
-    private readonly IBlockFile _file;
-    private readonly ulong _run;
-    private AlignedBuffer _buffer = new(IndexRunFormat.BlockBytesTarget * 2);
-    private int _length = IndexRunFormat.HeaderBytes;
-    private uint _blockEntries;
-    private uint _blockNumber;
-    private long _position;
-    private long _entries;
+    private readonly List<IndexTable> _tables = [];
+    private IndexTableWriter? _writer;
 
-    public IndexRunWriter(IBlockStorage storage, ulong run)
+    /// <summary>Adds a record, whose key must be higher than all earlier ones.</summary>
+    public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool isTombstone = false)
     {
-        _storage = storage;
-        _run = run;
-        _file = storage.Open(IndexRunFormat.GetFileName(run), create: true);
-    }
-
-    /// <summary>Whether enough data is buffered for <see cref="WriteBlockIfFull"/> to write a block.</summary>
-    public bool IsBlockFull => _length >= IndexRunFormat.BlockBytesTarget;
-
-    public void Add(IndexKey key, ReadOnlySpan<byte> value, bool isTombstone)
-    {
-        Span<byte> entry = Reserve(IndexKey.Size + 10 + value.Length);
-        BinaryPrimitives.WriteUInt64LittleEndian(entry, key.Owner);
-        BinaryPrimitives.WriteUInt32LittleEndian(entry[8..], key.Item);
-        BinaryPrimitives.WriteUInt32LittleEndian(entry[12..], (uint)key.Kind);
-        int at = IndexKey.Size;
-        uint length = isTombstone ? 0 : (uint)value.Length + 1;
-        while (length >= 0x80)
+        (_writer ??= new IndexTableWriter(files, freeSpace)).Add(key, value, isTombstone);
+        if (_writer.IsFull(tableBytes))
         {
-            entry[at++] = (byte)(length | 0x80);
-            length >>= 7;
-        }
-
-        entry[at++] = (byte)length;
-        value.CopyTo(entry[at..]);
-        _length += at + value.Length;
-        _blockEntries++;
-        _entries++;
-    }
-
-    public void WriteBlockIfFull()
-    {
-        if (IsBlockFull)
-        {
-            WriteBlock();
+            FinishTable();
         }
     }
 
-    /// <summary>Writes the remaining entries and makes the run durable.</summary>
-    public IndexRun Finish()
+    public void Add(MemTable changes)
     {
-        if (_blockEntries > 0)
+        for (RecordCursor records = changes.Seek([]); records.MoveNext();)
         {
-            WriteBlock();
+            if (!records.IsObsolete)
+            {
+                Add(records.Key, records.Value, records.IsTombstone);
+            }
+        }
+    }
+
+    /// <summary>Makes the run durable.</summary>
+    /// <returns>The run, or nothing if it has no records.</returns>
+    public IndexRun[] Finish()
+    {
+        FinishTable();
+        if (_tables.Count == 0)
+        {
+            return [];
         }
 
-        _file.Sync();
-        _storage.SyncDirectory("index");
-        return new IndexRun(_run, _position, _entries);
+        files.SyncDirectory();
+        return [new IndexRun(_tables)];
     }
 
-    public void Dispose()
-    {
-        _buffer.Dispose();
-        _file.Dispose();
-    }
+    public void Dispose() => _writer?.Dispose();
 
-    private Span<byte> Reserve(int bytes)
+    private void FinishTable()
     {
-        if (_length + bytes > _buffer.Capacity)
+        if (_writer is not null)
         {
-            var larger = new AlignedBuffer((int)System.Numerics.BitOperations.RoundUpToPowerOf2((uint)(_length + bytes)));
-            _buffer.Span[.._length].CopyTo(larger.Span);
-            _buffer.Dispose();
-            _buffer = larger;
+            _tables.Add(_writer.Finish());
+            _writer.Dispose();
+            _writer = null;
         }
-
-        return _buffer.Span[_length..];
-    }
-
-    private void WriteBlock()
-    {
-        int padded = AlignedBuffer.RoundUp(_length);
-        Span<byte> block = _buffer.Span[..padded];
-        block[_length..].Clear();
-        BinaryPrimitives.WriteUInt32LittleEndian(block, IndexRunFormat.BlockMagic);
-        BinaryPrimitives.WriteInt32LittleEndian(block[8..], _length - IndexRunFormat.HeaderBytes);
-        BinaryPrimitives.WriteUInt32LittleEndian(block[12..], _blockEntries);
-        BinaryPrimitives.WriteUInt64LittleEndian(block[16..], _run);
-        BinaryPrimitives.WriteUInt64LittleEndian(block[24..], _blockNumber++);
-        BinaryPrimitives.WriteUInt32LittleEndian(block[4..], Crc32C.Compute(block[8..]));
-        _file.Write(_position, block);
-        _position += padded;
-        _length = IndexRunFormat.HeaderBytes;
-        _blockEntries = 0;
     }
 }

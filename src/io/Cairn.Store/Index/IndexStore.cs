@@ -1,158 +1,209 @@
+using System.Buffers;
 using Cairn.Common;
 using Cairn.Store.Devices;
 
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// The index records and the set of keys changed since the last checkpoint. A checkpoint freezes that set and writes the values as of that
-/// instant while updates continue: a frozen value is copied before it changes. Not thread-safe.
+/// The index: an ordered map of records, stored as a log-structured merge tree. Changes collect in a memtable, which a checkpoint freezes
+/// and writes as a run. Runs are used where they are on the disk, so neither memory nor startup time depends on their size. Guarded by the
+/// store's lock.
 /// </summary>
-/// <param name="pool">The pool for the records' memory. With null, the store uses its own.</param>
-internal sealed class IndexStore(IBlockStorage storage, long memoryBytes, long recordsExpected, IndexPool? pool) : IDisposable
+/// <remarks>
+/// A read that needs the disk blocks, unless an <see cref="IndexReader"/> is probing. It then finds nothing, and sets
+/// <see cref="HasMissed"/>.
+/// </remarks>
+internal sealed class IndexStore : IDisposable
 {
-    /// <summary>
-    /// Key sets up to this size are reused. Regrowing them for every checkpoint would leave twice their size as gen 2 garbage.
-    /// </summary>
-    private const int MaxRetainedKeys = 256 << 10;
+    public const int MaxKeyBytes = 16 << 10;
 
-    private readonly IndexTable _records =
-        pool?.Rent(storage, memoryBytes, recordsExpected) ?? new IndexTable(storage, memoryBytes, recordsExpected);
-    private readonly Dictionary<IndexKey, byte[]?> _frozenValues = [];
+    /// <summary>The number of records, including tombstones, that a scan examines in one step.</summary>
+    private const int RecordsPerStep = 512;
 
-    /// <summary>
-    /// The changed keys, each with whether it was created since the last checkpoint began. If such a key is deleted before the next
-    /// checkpoint, it is never written to a run.
-    /// </summary>
-    private Dictionary<IndexKey, bool> _changedKeys = [];
-    private Dictionary<IndexKey, bool>? _frozen;
-    private Dictionary<IndexKey, bool> _spare = [];
-    private long _tailAtFreeze;
-    private IndexKey[] _frozenSorted = [];
-    private int _frozenCount;
-    private int _written;
+    private const int ScanReadaheadPages = 16;
 
-    public long Count => _records.Count;
+    private readonly IndexCache _cache;
+    private readonly IndexCache.Pool? _pool;
+    private readonly PageSet _blockingPages;
+    private readonly ArrayBufferWriter<byte> _lastKey = new();
+    private MemTable _active = new();
 
-    /// <summary>
-    /// Whether a checkpoint is needed because the changed records are about to be spilled, and would have to be read back one by one to
-    /// write the run.
-    /// </summary>
-    public bool ChangesExceedMemory => _records.IsSpilled && _records.TailAddress - _tailAtFreeze > _records.MaxGrowthBytes;
-
-    /// <summary>Whether a compaction is needed or in progress. It handles one part of the log at a time.</summary>
-    public bool NeedsCompaction => _records.NeedsCompaction;
-
-    public bool TryGet(IndexKey key, out ReadOnlySpan<byte> value) => _records.TryGet(key, out value);
-
-    public void Put(IndexKey key, ReadOnlySpan<byte> value, bool isNew)
+    /// <param name="pool">The pool for the cache, or null.</param>
+    public IndexStore(TableFiles files, AlignedBufferPool buffers, long memoryBytes, IndexCache.Pool? pool)
     {
-        CopyOnWriteIfFrozen(key);
-        _changedKeys.TryAdd(key, isNew);
-        _records.Put(key, value, isNew);
+        _pool = pool;
+        _cache = pool is not null && pool.TryTake(out IndexCache? spare) ? spare : new IndexCache(memoryBytes);
+        _blockingPages = new PageSet(files, buffers) { IsBlocking = true };
     }
 
-    public void Delete(IndexKey key)
+    /// <summary>The runs, oldest first.</summary>
+    public IReadOnlyList<IndexRun> Runs { get; set; } = [];
+
+    /// <summary>The changes that the running checkpoint writes, or null.</summary>
+    public MemTable? Frozen { get; private set; }
+
+    /// <summary>The pages of the operation that is probing, or null.</summary>
+    public PageSet? Probe { get; set; }
+
+    /// <summary>Whether the operation that is probing has to be repeated, so that "not found" means nothing.</summary>
+    public bool HasMissed => Probe is { HasMissing: true };
+
+    public bool IsDisposed { get; private set; }
+
+    /// <summary>The number of checkpoints that have begun.</summary>
+    public long Freezes { get; private set; }
+
+    /// <summary>The memory used by the changes since the last checkpoint began.</summary>
+    public long ChangeBytes => _active.Bytes;
+
+    /// <summary>The number of disk reads made without probing. In a running store, these hold the lock.</summary>
+    public long BlockingReads => _blockingPages.Reads;
+
+    /// <summary>The number of records that have been looked up, scanned or changed.</summary>
+    public long RecordsTouched { get; private set; }
+
+    /// <summary>The number of tombstones that scans have skipped.</summary>
+    public long TombstonesSkipped { get; private set; }
+
+    private TableReader Reader => new(Probe ?? _blockingPages, _cache);
+
+    /// <summary>Looks up a record. One with an empty value exists only for scans.</summary>
+    /// <param name="value">The value, which is valid until the next call.</param>
+    /// <param name="isExpected">Whether the key probably exists, so that the filter of the oldest run would not save a read.</param>
+    /// <exception cref="StoreFailedException">A table is corrupt.</exception>
+    public bool TryGet(ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, bool isExpected = false)
     {
-        CopyOnWriteIfFrozen(key);
-        if (_changedKeys.TryGetValue(key, out bool isNewSinceCheckpoint) && isNewSinceCheckpoint)
+        RecordsTouched++;
+        if (!_cache.TryGet(key, out value) && (_active.TryGet(key, out value) || Frozen?.TryGet(key, out value) == true
+            || TrySearchRuns(key, isExpected, out value)))
         {
-            _changedKeys.Remove(key);
-        }
-        else
-        {
-            _changedKeys[key] = false;
+            _cache.Put(key, value);
         }
 
-        _records.Delete(key);
+        return !value.IsEmpty;
     }
 
-    /// <summary>Inserts a record that is already in the latest checkpoint.</summary>
-    public void Load(IndexKey key, ReadOnlySpan<byte> value) => _records.Load(key, value);
+    /// <summary>Whether a record exists and has been written since the last checkpoint began.</summary>
+    public bool HasChanged(ReadOnlySpan<byte> key) => _active.TryGet(key, out ReadOnlySpan<byte> value) && !value.IsEmpty;
 
-    public void Compact(object storeLock, DeletedRecordPredicate isDeleted) => _records.Compact(storeLock, isDeleted);
-
-    public void GrowIfNeeded() => _records.GrowIfNeeded();
-
-    /// <summary>Puts a record with its value as of the checkpoint, after the freeze. Call it before <see cref="SortFrozenKeys"/>.</summary>
-    public void PutFrozenRecord(IndexKey key, ReadOnlySpan<byte> value, bool isNew)
+    /// <inheritdoc cref="MemTable.Put"/>
+    /// <param name="isFrozen">Whether the value is the one that the running checkpoint must write. It must not have changed since.</param>
+    public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool isNew = false, bool isFrozen = false)
     {
-        _frozen!.TryAdd(key, isNew);
-        _records.Put(key, value, isNew);
+        RecordsTouched++;
+        (isFrozen ? Frozen! : _active).Put(key, value, isNew);
+        _cache.Put(key, value);
     }
 
-    /// <summary>Freezes the set of changed keys at the start of a checkpoint.</summary>
+    public void Delete(ReadOnlySpan<byte> key)
+    {
+        RecordsTouched++;
+        _active.Delete(key);
+        _cache.Put(key, []);
+    }
+
+    /// <summary>Continues a scan by one step.</summary>
+    public void Step(IndexScan scan)
+    {
+        using MergeCursor records = new(
+        [
+            .. Runs.Select(run => new RunCursor(run, Reader, scan.From, scan.To, ScanReadaheadPages)),
+            .. Frozen is null ? [] : (RecordCursor[])[Frozen.Seek(scan.From)],
+            _active.Seek(scan.From),
+        ]);
+        int count = 0;
+        for (; count < RecordsPerStep && !scan.IsDone; count++)
+        {
+            if (!records.MoveNext() || records.Key.SequenceCompareTo(scan.To) >= 0)
+            {
+                scan.IsDone = scan.IsAtEnd = !records.IsBlocked;
+                break;
+            }
+
+            _lastKey.ResetWrittenCount();
+            _lastKey.Write(records.Key);
+            TombstonesSkipped += records.IsTombstone ? 1 : 0;
+            scan.IsDone = !records.IsTombstone && !scan.Visitor(records.Key, records.Value);
+        }
+
+        RecordsTouched += count;
+        scan.From = count > 0 ? [.. _lastKey.WrittenSpan, 0] : scan.From;
+    }
+
+    /// <summary>Completes a scan without releasing the lock, as startup and the offline tools do.</summary>
+    public void ScanBlocking(IndexScan scan)
+    {
+        while (!scan.IsDone)
+        {
+            Step(scan);
+        }
+    }
+
+    /// <summary>Starts a checkpoint.</summary>
     public void Freeze()
     {
-        Invariant.Require(_frozen is null);
-        (_frozen, _changedKeys) = (_changedKeys, _spare);
-        _tailAtFreeze = _records.TailAddress;
-        _written = 0;
+        Invariant.Require(Frozen is null);
+        (Frozen, _active, Freezes) = (_active, new MemTable(), Freezes + 1);
     }
 
-    /// <summary>
-    /// Sorts the frozen keys once no more can be added. It may run alongside other calls, since they only read the frozen set.
-    /// </summary>
-    public void SortFrozenKeys()
+    /// <summary>Ends a checkpoint, whose run must be in <see cref="Runs"/>.</summary>
+    /// <returns>The memtable, which the caller must dispose.</returns>
+    public MemTable Unfreeze()
     {
-        int count = _frozen!.Count;
-        IndexKey[] sorted = _frozenSorted.Length >= count ? _frozenSorted : new IndexKey[count + count / 8];
-        _frozen.Keys.CopyTo(sorted, 0);
-        Array.Sort(sorted, 0, count);
-        _frozenSorted = sorted;
-        _frozenCount = count;
-    }
-
-    /// <summary>Adds up to <paramref name="max"/> frozen records to the run. Returns false if none remain.</summary>
-    public bool WriteFrozenRecords(IndexRunWriter run, int max)
-    {
-        int end = Math.Min(_written + max, _frozenCount);
-        for (; _written < end; _written++)
-        {
-            IndexKey key = _frozenSorted[_written];
-            if (_frozenValues.Remove(key, out byte[]? old))
-            {
-                run.Add(key, old, isTombstone: old is null);
-            }
-            else
-            {
-                bool found = _records.TryGet(key, out ReadOnlySpan<byte> value);
-                run.Add(key, value, isTombstone: !found);
-            }
-        }
-
-        return _written < _frozenCount;
-    }
-
-    /// <summary>Ends the freeze, once the checkpoint is durable.</summary>
-    public void Unfreeze()
-    {
-        Invariant.Require(_frozenValues.Count == 0 && _written == _frozenCount);
-        bool reuseSets = _frozenCount <= MaxRetainedKeys;
-        _spare = reuseSets ? _frozen! : [];
-        _spare.Clear();
-        _frozen = null;
-        _frozenSorted = reuseSets ? _frozenSorted : [];
-        _frozenCount = 0;
+        (MemTable frozen, Frozen) = (Frozen!, null);
+        return frozen;
     }
 
     public void Dispose()
     {
-        if (pool is null)
+        IsDisposed = true;
+        _active.Dispose();
+        Frozen?.Dispose();
+        _blockingPages.Dispose();
+        if (_pool is null)
         {
-            _records.Dispose();
+            _cache.Dispose();
+            return;
         }
-        else
-        {
-            pool.Return(_records);
-        }
+
+        _cache.Clear();
+        _pool.Add(_cache);
     }
 
-    private void CopyOnWriteIfFrozen(IndexKey key)
+    /// <returns>False if a page is missing. The search then continues, so that the pages of all runs are read together.</returns>
+    private bool TrySearchRuns(ReadOnlySpan<byte> key, bool isExpected, out ReadOnlySpan<byte> value)
     {
-        if (_frozen is not null && _frozen.ContainsKey(key) && !_frozenValues.ContainsKey(key)
-            && (_written == 0 || key.CompareTo(_frozenSorted[_written - 1]) > 0))
+        (TableReader reader, uint hash, bool isKnown) = (Reader, BloomFilter.Hash(key), true);
+        value = default;
+        for (int i = Runs.Count - 1; i >= 0; i--)
         {
-            _frozenValues.Add(key, _records.TryGet(key, out ReadOnlySpan<byte> value) ? value.ToArray() : null);
+            if (Runs[i].Find(key) is not { } table)
+            {
+                continue;
+            }
+
+            bool mayContain = true;
+            isKnown &= (isExpected && i == 0) || reader.TryCheckFilter(table, hash, out mayContain);
+            if (!mayContain)
+            {
+                continue;
+            }
+
+            if (!reader.TryFindLeaf(table, key, out int page, out int pages)
+                || !reader.Pages.TryGet(table, page, pages, out ReadOnlySpan<byte> payload))
+            {
+                return false;
+            }
+
+            var leaf = new IndexBlock(payload);
+            int at = leaf.Seek(key, out bool isExact);
+            if (isExact)
+            {
+                _ = isKnown && leaf.Read(at, out _, out value);
+                break;
+            }
         }
+
+        return isKnown;
     }
 }

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Cairn.Objects.Binary;
+using Cairn.Store.Conversion;
 using Cairn.Store.Devices;
 using Cairn.Store.Index;
 
@@ -12,13 +13,31 @@ namespace Cairn.Store.Layout;
 /// <param name="WalSequence">The sequence number of the first transaction in that file.</param>
 /// <param name="Runs">The runs, oldest first.</param>
 internal sealed record Manifest(
-    ulong Checkpoint, ulong Sequence, ulong WalFile, ulong WalSequence, ulong NextRun, IReadOnlyList<IndexRun> Runs)
+    ulong Checkpoint, ulong Sequence, ulong WalFile, ulong WalSequence, ulong NextTable, IReadOnlyList<IndexRun> Runs)
 {
     public const string Name = "manifest";
     private const ulong Magic = 0x54534546494e414d; // "MANIFEST"
     private const int MaxRuns = 1 << 16;
+    private const uint FirstVersionWithTables = 6;
 
-    public long RunBytes => Runs.Sum(static r => r.Bytes);
+    /// <summary>The runs of a manifest of version 5 or earlier, which has no <see cref="Runs"/>; otherwise null.</summary>
+    public IReadOnlyList<LegacyRun>? LegacyRuns { get; init; }
+
+    public long RunBytes
+    {
+        get
+        {
+            long bytes = 0;
+            for (int i = 0; i < Runs.Count; i++)
+            {
+                bytes += Runs[i].Bytes;
+            }
+
+            return bytes;
+        }
+    }
+
+    public IEnumerable<IndexTable> Tables => Runs.SelectMany(static r => r.Tables);
 
     public void Write(IBlockStorage storage)
     {
@@ -28,13 +47,15 @@ internal sealed record Manifest(
         writer.WriteVarUInt(Sequence);
         writer.WriteVarUInt(WalFile);
         writer.WriteVarUInt(WalSequence);
-        writer.WriteVarUInt(NextRun);
+        writer.WriteVarUInt(NextTable);
         writer.WriteVarUInt((ulong)Runs.Count);
         foreach (IndexRun run in Runs)
         {
-            writer.WriteVarUInt(run.Id);
-            writer.WriteVarInt(run.Bytes);
-            writer.WriteVarInt(run.Entries);
+            writer.WriteVarUInt((ulong)run.Tables.Count);
+            foreach (IndexTable table in run.Tables)
+            {
+                table.Encode(writer);
+            }
         }
 
         MirroredFile.Write(storage, Name, Magic, Superblock.FormatVersion, content.WrittenSpan);
@@ -42,24 +63,36 @@ internal sealed record Manifest(
 
     public static Manifest Read(IBlockStorage storage)
     {
-        var reader = new ByteReader(
-            MirroredFile.Read(storage, Name, Magic, Superblock.OldestFormatVersion, Superblock.FormatVersion).Content);
+        (byte[] content, uint version) = MirroredFile.Read(storage, Name, Magic, Superblock.OldestFormatVersion, Superblock.FormatVersion);
+        var reader = new ByteReader(content);
         try
         {
-            (ulong checkpoint, ulong sequence, ulong walFile, ulong walSequence, ulong nextRun) =
+            (ulong checkpoint, ulong sequence, ulong walFile, ulong walSequence, ulong nextTable) =
                 (reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarUInt());
-            var runs = new IndexRun[reader.ReadCount(MaxRuns)];
-            for (int i = 0; i < runs.Length; i++)
+            (List<IndexRun> runs, List<LegacyRun>? legacy) = ([], version < FirstVersionWithTables ? [] : null);
+            for (int i = reader.ReadCount(MaxRuns); i > 0; i--)
             {
-                runs[i] = new IndexRun(reader.ReadVarUInt(), reader.ReadVarInt(), reader.ReadVarInt());
+                legacy?.Add(new LegacyRun(reader.ReadVarUInt(), reader.ReadVarInt(), reader.ReadVarInt()));
+                runs.AddRange(legacy is null ? [ReadRun(ref reader)] : []);
             }
 
             reader.EnsureFullyConsumed();
-            return new Manifest(checkpoint, sequence, walFile, walSequence, nextRun, runs);
+            return new Manifest(checkpoint, sequence, walFile, walSequence, nextTable, runs) { LegacyRuns = legacy };
         }
         catch (MalformedDataException e)
         {
             throw new StoreFailedException($"{Name} is corrupt: {e.Message}", e);
         }
+    }
+
+    private static IndexRun ReadRun(ref ByteReader reader)
+    {
+        var tables = new IndexTable[reader.ReadCount(reader.Remaining)];
+        for (int i = 0; i < tables.Length; i++)
+        {
+            tables[i] = IndexTable.Decode(ref reader);
+        }
+
+        return new IndexRun(tables);
     }
 }

@@ -11,13 +11,8 @@ internal sealed record Superblock(StoreIdentity Identity, ulong Salt, long Capac
     public const string Name = "superblock";
     private const ulong Magic = 0x4b434f4c424e5243; // "CRNBLOCK"
 
-    /// <summary>
-    /// The store's format version. 1: PG logs are stored as metadata. 2: adds log records (<see cref="Index.IndexRecordKind.Log"/>). 3: the
-    /// last WAL batch may lack its bulk data (<see cref="Engine.LastBatchVerifier"/>). 4: a WAL file may be a segment
-    /// (<see cref="Wal.WalFile"/>). 5: adds snapshot clones (<see cref="Catalog.SnapshotCloneManager"/>). Data written by an older version
-    /// keeps its meaning.
-    /// </summary>
-    public const uint FormatVersion = 5;
+    /// <summary>The store's format version. FORMAT.md lists the versions.</summary>
+    public const uint FormatVersion = 6;
 
     public const uint OldestFormatVersion = 1;
 

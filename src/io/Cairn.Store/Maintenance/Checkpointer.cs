@@ -10,10 +10,9 @@ namespace Cairn.Store.Maintenance;
 /// Persists the index as of one transaction, so that the WAL before it can be discarded. It freezes the changes, writes them as a sorted
 /// run, and then writes a manifest that lists the run and the position at which WAL replay starts.
 /// </summary>
-internal sealed class Checkpointer(EngineContext engine, CommitQueue commits, IndexRunIdAllocator runIds)
+internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
 {
-    private const int RecordsPerLock = 128;
-    private const int OnodesPerLock = 16;
+    private const int RecordsPerLock = 32;
 
     /// <summary>The time slice for which the checkpoint and the clients alternately get the store's lock.</summary>
     private static readonly TimeSpan TimeSlice = TimeSpan.FromMilliseconds(1);
@@ -30,8 +29,7 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits, In
 
     public void Run()
     {
-        Manifest old = engine.Manifest;
-        ulong checkpoint = old.Checkpoint + 1;
+        ulong checkpoint = engine.Manifest.Checkpoint + 1;
         ulong sequence;
         ulong replayStart;
         lock (engine.StoreLock)
@@ -41,26 +39,23 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits, In
             sequence = engine.Sequence;
             replayStart = Math.Min(engine.Staging.OldestSequence ?? ulong.MaxValue, sequence + 1);
             commits.ResetWalBytes();
+            Monitor.PulseAll(engine.StoreLock);
         }
 
-        IndexRun run = WriteIndexRun(runIds.Allocate());
+        IndexRun[] written = WriteIndexRun();
         WaitUntilDurable(sequence);
         (ulong walFile, ulong walSequence) = engine.WalFileManager.FindReplayStart(replayStart);
-        IReadOnlyList<IndexRun> runs = run.Entries > 0 ? [.. old.Runs, run] : old.Runs;
-        engine.PublishManifest(new Manifest(checkpoint, sequence, walFile, walSequence, runIds.NextId, runs));
+        engine.UpdateManifest(old => new Manifest(checkpoint, sequence, walFile, walSequence, old.NextTable, [.. old.Runs, .. written]));
         _replayStart = replayStart;
-        if (run.Entries == 0)
-        {
-            engine.Storage.Delete(IndexRunFormat.GetFileName(run.Id));
-        }
-
+        MemTable frozen;
         lock (engine.StoreLock)
         {
-            engine.Index.Unfreeze();
+            frozen = engine.Index.Unfreeze();
             engine.Segments.FreeDeadSegments(checkpoint);
             Monitor.PulseAll(engine.StoreLock);
         }
 
+        frozen.Dispose();
         engine.WalFileManager.Recycle(walFile, checkpoint);
     }
 
@@ -74,49 +69,30 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits, In
         if (last.Sequence == engine.Sequence && _replayStart > last.Sequence)
         {
             ulong next = engine.WalFileManager.Current.Number + 1;
-            Manifest updated = last with { WalFile = next, WalSequence = last.Sequence + 1 };
-            engine.PublishManifest(updated);
-            engine.WalFileManager.RecycleAll(updated.Checkpoint);
+            engine.UpdateManifest(old => old with { WalFile = next, WalSequence = last.Sequence + 1 });
+            engine.WalFileManager.RecycleAll(last.Checkpoint);
         }
     }
 
-    private IndexRun WriteIndexRun(ulong id)
+    private IndexRun[] WriteIndexRun()
     {
         bool more = true;
         while (more)
         {
             lock (engine.StoreLock)
             {
-                more = engine.Catalog.FlushFrozenEntries(OnodesPerLock);
+                more = engine.Catalog.FlushFrozenEntries(RecordsPerLock);
             }
 
             YieldToClients();
         }
 
-        engine.Index.SortFrozenKeys();
-        using var writer = new IndexRunWriter(engine.Storage, id);
-        more = true;
-        while (more)
-        {
-            lock (engine.StoreLock)
-            {
-                for (more = true; more && !writer.IsBlockFull;)
-                {
-                    more = engine.Index.WriteFrozenRecords(writer, RecordsPerLock);
-                    if (more)
-                    {
-                        break; // Release the lock between batches.
-                    }
-                }
-            }
-
-            writer.WriteBlockIfFull();
-            YieldToClients();
-        }
-
-        IndexRun run = writer.Finish();
-        BytesWritten += run.Bytes;
-        return run;
+        // The frozen memtable no longer changes, so this needs no lock.
+        using IndexRunWriter writer = engine.CreateRunWriter();
+        writer.Add(engine.Index.Frozen!);
+        IndexRun[] written = writer.Finish();
+        BytesWritten += written.Sum(static run => run.Bytes);
+        return written;
     }
 
     /// <summary>

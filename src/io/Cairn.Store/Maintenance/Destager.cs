@@ -1,4 +1,3 @@
-using Cairn.Store.Catalog;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
 using Cairn.Store.Segments;
@@ -29,7 +28,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     private readonly InPlaceDestager _inPlaceDestager = new(engine);
 
     /// <summary>The chunks collected since the last flush.</summary>
-    private readonly HashSet<(ulong Uid, uint Chunk)> _collectedChunks = [];
+    private readonly HashSet<ChunkId> _collectedChunks = [];
 
     /// <summary>The current run of adjacent writes in the chunk.</summary>
     private readonly List<StagedBlob> _run = [];
@@ -109,9 +108,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
 
             for (int i = 0; blob.ExtentRefs > 0 && i < blob.ChunkCount; i++)
             {
-                (ulong uid, uint number) = blob.GetChunk(i);
-                if (!_collectedChunks.Contains((uid, number)) && engine.Catalog.FindByUid(uid) is { } onode
-                    && engine.Catalog.FindChunk(onode, number) is { } chunk)
+                if (!_collectedChunks.Contains(blob.GetChunk(i)) && FindChunk(blob.GetChunk(i)) is { } chunk)
                 {
                     // All durable data in a chunk is destaged together, including that of later transactions.
                     if (!_mover.IsEmpty && !CanFitChunk(chunk))
@@ -119,8 +116,8 @@ internal sealed class Destager(EngineContext engine) : IDisposable
                         return false;
                     }
 
-                    bytes += CollectChunk(onode, chunk, blob);
-                    _collectedChunks.Add((uid, number));
+                    bytes += CollectChunk(chunk, blob);
+                    _collectedChunks.Add(chunk.Id);
                 }
             }
 
@@ -129,6 +126,10 @@ internal sealed class Destager(EngineContext engine) : IDisposable
 
         return false;
     }
+
+    /// <summary>This may release the lock. Only the destager drops the writes that have been deferred to it.</summary>
+    private Chunk? FindChunk(ChunkId id) =>
+        engine.Catalog.FindCached(id) ?? engine.IndexReader.Query((engine.Catalog, id), static s => s.Catalog.FindChunk(s.id));
 
     private bool CanFitChunk(Chunk chunk)
     {
@@ -143,7 +144,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
 
     /// <param name="required">The write that must be destaged, whether or not it is durable.</param>
     /// <returns>The number of bytes that are no longer staged, or will not be once the mover has written them.</returns>
-    private int CollectChunk(Onode onode, Chunk chunk, StagedBlob required)
+    private int CollectChunk(Chunk chunk, StagedBlob required)
     {
         int bytes = 0;
         ReadOnlySpan<Extent> extents = chunk.Extents;
@@ -169,7 +170,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
             {
                 for (int i = 0; i < _run.Count; i++)
                 {
-                    _inPlaceDestager.DestageInPlace(onode, chunk, from + i, _run[i]);
+                    _inPlaceDestager.DestageInPlace(chunk, from + i, _run[i]);
                 }
             }
             else
@@ -189,7 +190,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
 
     private void QueueExtentsForMove(Chunk chunk, ReadOnlySpan<Extent> run)
     {
-        Span<byte> target = _mover.Add(chunk.Uid, chunk.Number, run, _run.Exists(static b => b.ShouldCache));
+        Span<byte> target = _mover.Add(chunk.Id, run, _run.Exists(static b => b.ShouldCache));
         for (int i = 0; i < run.Length; i++)
         {
             _run[i].Data.Slice(run[i].Position, run[i].Length).CopyTo(target[(run[i].Offset - run[0].Offset)..]);

@@ -1,4 +1,3 @@
-using Cairn.Store.Catalog;
 using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
@@ -46,7 +45,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
     /// <summary>Reserves buffer space for a range, which the caller must fill.</summary>
     /// <param name="sources">The extents that the range consists of, without gaps.</param>
     /// <param name="shouldCache">Whether the data should be cached afterwards.</param>
-    public Span<byte> Add(ulong uid, uint chunk, ReadOnlySpan<Extent> sources, bool shouldCache = false)
+    public Span<byte> Add(ChunkId chunk, ReadOnlySpan<Extent> sources, bool shouldCache = false)
     {
         int length = sources[^1].End - sources[0].Offset;
         int at = _alignedBytes;
@@ -60,8 +59,21 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             at = _buffer.Capacity - _packedBytes;
         }
 
-        _ranges.Add(new MovedRange(uid, chunk, [.. sources], at, shouldCache));
+        _ranges.Add(new MovedRange(chunk, [.. sources], at, shouldCache));
         return _buffer.Span.Slice(at, length);
+    }
+
+    /// <summary>Adds a range with its data, after a flush if the batch is full.</summary>
+    /// <returns>False if no segment is free.</returns>
+    public bool TryAdd(ChunkId chunk, ReadOnlySpan<Extent> sources, ReadOnlySpan<byte> data)
+    {
+        if (!CanFit(data.Length) && !Flush())
+        {
+            return false;
+        }
+
+        data.CopyTo(Add(chunk, sources));
+        return true;
     }
 
     /// <summary>Writes the collected data and remaps the chunks to it.</summary>
@@ -110,7 +122,9 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
         {
             lock (engine.StoreLock)
             {
-                for (int i = first; i < Math.Min(first + RangesPerLock, moved.Length); i++)
+                int count = Math.Min(RangesPerLock, moved.Length - first);
+                engine.IndexReader.Query(_ranges.GetRange(first, count), all => all.ConvertAll(r => engine.Catalog.FindChunk(r.Chunk)));
+                for (int i = first; i < first + count; i++)
                 {
                     MovedRange range = _ranges[i];
                     if (RemapExtents(range, moved[i]) && range.ShouldCache)
@@ -179,7 +193,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
     private bool RemapExtents(MovedRange range, in Extent moved)
     {
         // The chunk may have been overwritten or removed in the meantime. Parts that have changed are not remapped.
-        if (engine.Catalog.FindByUid(range.Uid) is not { } onode || engine.Catalog.FindChunk(onode, range.Chunk) is not { } chunk)
+        if (engine.Catalog.FindChunk(range.Chunk) is not { } chunk)
         {
             return false;
         }
@@ -198,13 +212,13 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
 
         if (_replacements.Count > 1 && replaced == range.Length)
         {
-            engine.Catalog.PutExtent(onode, range.Chunk, moved); // Nothing has changed, so the adjacent extents are merged into one.
+            engine.Catalog.PutExtent(chunk, moved); // Nothing has changed, so the adjacent extents are merged into one.
             return true;
         }
 
         foreach (Extent replacement in _replacements)
         {
-            engine.Catalog.PutExtent(onode, range.Chunk, replacement);
+            engine.Catalog.PutExtent(chunk, replacement);
         }
 
         return _replacements.Count > 0;
@@ -223,7 +237,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
         return false;
     }
 
-    private sealed record MovedRange(ulong Uid, uint Chunk, Extent[] Sources, int BufferOffset, bool ShouldCache)
+    private sealed record MovedRange(ChunkId Chunk, Extent[] Sources, int BufferOffset, bool ShouldCache)
     {
         public int Offset => Sources[0].Offset;
 

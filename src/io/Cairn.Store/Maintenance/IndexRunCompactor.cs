@@ -1,16 +1,14 @@
 using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Index;
-using Cairn.Store.Layout;
 
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Merges the index runs when there are too many. With ten million objects this takes many seconds, so it proceeds in steps; otherwise
-/// writers would soon stall on the thread's other work. When the merged run is complete, it replaces the input runs in the manifest. Newer
-/// runs may have been appended in the meantime.
+/// Merges runs of similar size. Each step writes one table, and takes the keys that it covers out of the input runs. A merge therefore
+/// needs little free space however large the index is, keeps its progress in a crash, and can be interrupted by a merge of newer runs.
 /// </summary>
-internal sealed class IndexRunCompactor(EngineContext engine, IndexRunIdAllocator runIds) : IDisposable
+internal sealed class IndexRunCompactor(EngineContext engine)
 {
     /// <summary>
     /// A run is merged with the newer ones when their combined size reaches half of its own, so each record is rewritten only a logarithmic
@@ -20,138 +18,127 @@ internal sealed class IndexRunCompactor(EngineContext engine, IndexRunIdAllocato
 
     private const int NearlyFullMergeRatio = 16;
 
-    /// <summary>
-    /// The maximum number of entries per step. A small merge writes a quarter of its entries per step, so that checkpoints interleave with
-    /// merges in small stores too.
-    /// </summary>
-    private const long EntriesPerStep = 64 << 10;
-    private const int MinSteps = 4;
+    /// <summary>Every lookup checks every run, so with more than this, writers have to wait for merges.</summary>
+    private const int MaxRuns = 20;
 
-    private List<IndexRun> _inputs = [];
-    private bool _includesOldestRun;
+    /// <summary>While writers wait, they may add one byte for this many that are merged.</summary>
+    private const int PacingRatio = 16;
 
-    /// <summary>
-    /// Whether the disk lacks the space for a merge and a checkpoint at the same time. If so, the entire merge runs in one step.
-    /// </summary>
-    private bool _isLowOnSpace;
-    private IndexRunMerger? _reader;
-    private IndexRunWriter? _writer;
-    private ulong _output;
+    private const int ReadaheadPages = 64;
+    private const int MinSkippedTombstones = 100_000;
+
+    /// <summary>The merges in progress. Each works on newer runs than the one before it.</summary>
+    private readonly Stack<Merge> _merges = [];
 
     /// <summary>The checkpoint after which a merge ran out of space. Merging is not retried until the next checkpoint.</summary>
     private ulong? _diskFullCheckpoint;
 
+    private long _skippedBeforeFullMerge;
+
     public long BytesWritten { get; private set; }
 
-    public bool IsInProgress => _reader is not null;
+    public bool HasWork =>
+        engine.Manifest.Checkpoint != _diskFullCheckpoint && (_merges.Count > 0 || FindMerge(engine.Manifest.Runs, 0) >= 0);
 
-    /// <summary>
-    /// Starts a merge if one is needed, or continues the current one. If the disk has no space for the merged run, the old runs remain in
-    /// use.
-    /// </summary>
-    public void RunMergeStep()
+    /// <summary>Writes one table. If the disk has no space for it, the old runs remain in use.</summary>
+    /// <returns>False if there was nothing to do.</returns>
+    public bool RunStep()
     {
-        if (_reader is null && !TryStartMerge())
+        if (!HasWork)
         {
-            return;
-        }
-
-        IndexRun? merged;
-        try
-        {
-            do
-            {
-                merged = MergeNextEntries();
-            }
-            while (merged is null && _isLowOnSpace);
-        }
-        catch (DiskFullException)
-        {
-            Dispose();
-            engine.Storage.Delete(IndexRunFormat.GetFileName(_output));
-            _diskFullCheckpoint = engine.Manifest.Checkpoint;
-            return;
-        }
-
-        if (merged is { } completed)
-        {
-            InstallMergedRun(completed);
-        }
-    }
-
-    public void Dispose()
-    {
-        _reader?.Dispose();
-        _writer?.Dispose();
-        _reader = null;
-        _writer = null;
-    }
-
-    /// <returns>The merged run, or null if it is not complete yet.</returns>
-    private IndexRun? MergeNextEntries()
-    {
-        long entries = Math.Clamp(_inputs.Sum(static run => run.Entries) / MinSteps, 1, EntriesPerStep);
-        for (long i = 0; i < entries; i++)
-        {
-            if (!_reader!.MoveNext())
-            {
-                return _writer!.Finish();
-            }
-
-            // Tombstones hide older records. Nothing precedes the oldest run, so a merge that includes it drops them.
-            if (!_reader.IsTombstone || !_includesOldestRun)
-            {
-                _writer!.Add(_reader.Key, _reader.Value, _reader.IsTombstone);
-                _writer.WriteBlockIfFull();
-            }
-        }
-
-        return null;
-    }
-
-    private bool TryStartMerge()
-    {
-        IReadOnlyList<IndexRun> runs = engine.Manifest.Runs;
-        int first = runs.Count - 1;
-        long newer = 0;
-        for (int i = runs.Count - 1; i >= 0; i--)
-        {
-            if (runs[i].Bytes <= newer * MergeRatio)
-            {
-                first = i;
-            }
-
-            newer += runs[i].Bytes;
-        }
-
-        // Tombstones free the space of older records only when merged with them. On a nearly full DB device, that cannot wait.
-        if (engine.IsIndexNearlyFull && runs.Skip(1).Sum(static run => run.Entries) * NearlyFullMergeRatio >= runs[0].Entries)
-        {
-            first = 0;
-        }
-
-        if (first >= runs.Count - 1 || engine.Manifest.Checkpoint == _diskFullCheckpoint)
-        {
+            engine.MergePacer.Grant(null);
             return false;
         }
 
-        _inputs = [.. runs.Skip(first)];
-        _includesOldestRun = first == 0;
-        _isLowOnSpace = _inputs.Sum(static run => run.Bytes) > engine.Storage.FreeBytes;
-        _reader = new IndexRunMerger(engine.Storage, _inputs);
-        _output = runIds.Allocate();
-        _writer = new IndexRunWriter(engine.Storage, _output);
+        IReadOnlyList<IndexRun> runs = engine.Manifest.Runs;
+        if (FindMerge(runs, _merges.TryPeek(out Merge? outer) ? outer.End : 0) is >= 0 and var first)
+        {
+            _merges.Push(new Merge(first, runs.Count, Output: null));
+            _skippedBeforeFullMerge = first == 0 ? engine.Index.TombstonesSkipped : _skippedBeforeFullMerge;
+        }
+
+        try
+        {
+            // The work that HasWork saw may have been a forced merge that is no longer necessary.
+            _ = _merges.TryPeek(out Merge? merge) && Continue(merge, runs);
+        }
+        catch (DiskFullException)
+        {
+            _diskFullCheckpoint = engine.Manifest.Checkpoint;
+        }
+
         return true;
     }
 
-    private void InstallMergedRun(IndexRun merged)
+    /// <returns>The index of the oldest run that should be merged with all newer ones, or -1.</returns>
+    private int FindMerge(IReadOnlyList<IndexRun> runs, int lowest)
     {
-        Dispose();
-        BytesWritten += merged.Bytes;
-        Manifest old = engine.Manifest;
-        int first = old.Runs.TakeWhile(run => run.Id != _inputs[0].Id).Count();
-        IEnumerable<IndexRun> newerRuns = old.Runs.Skip(first + _inputs.Count);
-        engine.PublishManifest(old with { NextRun = runIds.NextId, Runs = [.. old.Runs.Take(first), merged, .. newerRuns] });
-        _inputs.ForEach(run => engine.Storage.Delete(IndexRunFormat.GetFileName(run.Id)));
+        (int first, long newerBytes, long newerRecords) = (-1, 0, 0);
+        for (int i = runs.Count - 1; i >= lowest; i--)
+        {
+            // Tombstones are small, but each frees a record of an older run.
+            bool isSimilar = runs[i].Bytes <= newerBytes * MergeRatio || runs[i].Records <= newerRecords;
+
+            // Space that is needed, and tombstones that scans keep skipping, cannot wait for that.
+            bool isForced = i == 0 && ((engine.Space.IsIndexNearlyFull && runs[0].Records <= newerRecords * NearlyFullMergeRatio)
+                || engine.Index.TombstonesSkipped - _skippedBeforeFullMerge > Math.Max(MinSkippedTombstones, runs[0].Records));
+            first = i < runs.Count - 1 && (isSimilar || isForced) ? i : first;
+            (newerBytes, newerRecords) = (newerBytes + runs[i].Bytes, newerRecords + runs[i].Records);
+        }
+
+        return first;
     }
+
+    private bool Continue(Merge merge, IReadOnlyList<IndexRun> runs)
+    {
+        IndexRun[] inputs = [.. runs.Take(merge.First..merge.End).Where(run => run != merge.Output)];
+        (IndexTable? table, byte[]? next) = WriteTable(inputs, dropsTombstones: merge.First == 0);
+        IndexRun output = new([.. merge.Output?.Tables ?? [], .. table is null ? [] : (IndexTable[])[table]]);
+        IndexRun[] remaining = next is null ? [] : [.. inputs.Select(run => run.From(next)).Where(static run => run.Tables.Count > 0)];
+        IndexRun[] replacement = output.Tables.Count == 0 ? remaining : [output, .. remaining];
+        engine.TableFiles.SyncDirectory();
+        engine.UpdateManifest(old => old with { Runs = [.. old.Runs.Take(merge.First), .. replacement, .. old.Runs.Skip(merge.End)] });
+        IEnumerable<ulong> GetIds(IndexRun[] some) => some.SelectMany(static run => run.Tables).Select(static t => t.Id);
+        GetIds(inputs).Except(GetIds(remaining)).ToList().ForEach(engine.TableFiles.Delete);
+        _merges.Pop();
+        if (next is not null)
+        {
+            _merges.Push(new Merge(merge.First, merge.First + replacement.Length, output));
+        }
+
+        BytesWritten += table?.Bytes ?? 0;
+        return true;
+    }
+
+    /// <param name="dropsTombstones">Whether the oldest run is an input, so that tombstones have nothing left to hide.</param>
+    /// <returns>The table, or null if no record was left, and the first key that has not been merged, or null if all have been.</returns>
+    private (IndexTable? Table, byte[]? Next) WriteTable(IndexRun[] inputs, bool dropsTombstones)
+    {
+        using PageSet pages = new(engine.TableFiles, engine.Buffers) { IsBlocking = true, IsDirect = true };
+        using MergeCursor records =
+            new([.. inputs.Select(run => new RunCursor(run, new TableReader(pages, cache: null), [], [byte.MaxValue], ReadaheadPages))]);
+        using IndexTableWriter writer = new(engine.TableFiles, () => engine.FreeSpaceForIndex(isUrgent: false));
+        (long reads, long maxReads) = (0, (4 * engine.TableBytes / (ReadaheadPages * BlockFrame.PageBytes)) + (4 * inputs.Length));
+        bool hasMore = records.MoveNext();
+        for (long count = 0; hasMore && (count == 0 || (!writer.IsFull(engine.TableBytes) && reads < maxReads)); count++)
+        {
+            if (!records.IsTombstone || !dropsTombstones)
+            {
+                writer.Add(records.Key, records.Value, records.IsTombstone);
+            }
+
+            if (pages.Reads != reads)
+            {
+                reads = pages.Reads;
+                engine.MergePacer.Grant(engine.Manifest.Runs.Count > MaxRuns ? ReadaheadPages * BlockFrame.PageBytes / PacingRatio : null);
+            }
+
+            hasMore = records.MoveNext();
+        }
+
+        return (writer.IsEmpty ? null : writer.Finish(), hasMore ? records.Key.ToArray() : null);
+    }
+
+    /// <summary>The runs from <paramref name="First"/> up to <paramref name="End"/>, starting with any output.</summary>
+    private sealed record Merge(int First, int End, IndexRun? Output);
 }

@@ -1,23 +1,25 @@
 using Cairn.Store.Commit;
 using Cairn.Store.Devices;
 using Cairn.Store.Engine;
-using Cairn.Store.Index;
 using Cairn.Store.Segments;
 using Cairn.Store.Transactions;
 
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// The background thread that runs destaging, checkpoints, segment cleaning and index compaction. It is woken when any of them is needed.
+/// The background thread for what writers soon depend on: destaging, checkpoints and new WAL files. Merging the index and reclaiming space
+/// take longer, so it leaves them to two other threads.
 /// </summary>
 internal sealed class MaintenanceLoop : IAsyncDisposable
 {
     private readonly EngineContext _engine;
     private readonly CommitQueue _commits;
     private readonly Destager _destager;
-    private readonly SegmentCleaner _segmentCleaner;
+    private readonly SpaceReclaimer _reclaimer;
     private readonly Checkpointer _checkpointer;
     private readonly IndexRunCompactor _compactor;
+    private readonly BackgroundWorker _reclaimWorker;
+    private readonly BackgroundWorker _mergeWorker;
     private readonly object _wake = new();
     private readonly TaskCompletionSource _exited = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly List<TaskCompletionSource> _checkpointWaiters = [];
@@ -28,21 +30,22 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private bool _isWoken;
     private bool _hasExited;
     private TransactionSubmitter? _submitter;
-    private long _unreclaimableBytes;
 
     public MaintenanceLoop(EngineContext engine, CommitQueue commits)
     {
         _engine = engine;
         _commits = commits;
         _destager = new Destager(engine);
-        _segmentCleaner = new SegmentCleaner(engine);
-        var runIds = new IndexRunIdAllocator(engine.Manifest.NextRun);
-        _checkpointer = new Checkpointer(engine, commits, runIds);
-        _compactor = new IndexRunCompactor(engine, runIds);
+        _reclaimer = new SpaceReclaimer(engine, WakeIfNeeded);
+        _checkpointer = new Checkpointer(engine, commits);
+        _compactor = new IndexRunCompactor(engine);
+        _reclaimWorker = new BackgroundWorker("store-reclaim", _reclaimer.RunStep, Wake, e => engine.Fail(e));
+        _mergeWorker = new BackgroundWorker("store-merge", _compactor.RunStep, Wake, e => engine.Fail(e));
     }
 
-    public long BytesWritten =>
-        _destager.BytesWritten + _segmentCleaner.BytesWritten + _checkpointer.BytesWritten + _compactor.BytesWritten;
+    public long BytesWritten => _destager.BytesWritten + _reclaimer.BytesWritten + _checkpointer.BytesWritten + _compactor.BytesWritten;
+
+    public bool IsSettled => !_reclaimer.HasWork && !_compactor.HasWork && !NeedsCheckpoint && AreWorkersIdle;
 
     public Task Completion => _exited.Task;
 
@@ -59,6 +62,8 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         {
             Wake();
         }
+
+        WakeReclaimerIfNeeded();
     }
 
     /// <summary>Wakes the loop. The last commits during shutdown may call this after the loop has exited.</summary>
@@ -99,9 +104,9 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         _stopping = true;
         Wake();
         await _exited.Task;
+        await Task.WhenAll(_reclaimWorker.StopAsync(), _mergeWorker.StopAsync());
         _destager.Dispose();
-        _segmentCleaner.Dispose();
-        _compactor.Dispose();
+        _reclaimer.Dispose();
     }
 
     /// <summary>
@@ -110,32 +115,21 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     /// </summary>
     private bool NeedsDestaging => ExceedsStagingLimit(_engine.MaxStagedBytes / 2, _engine.Options.OnodeCacheSize / 2);
 
-    private bool IsWalOverLimit =>
-        _commits.WalBytes > _engine.MaxWalBytes
-            || _commits.DurableSequence > _engine.Manifest.Sequence + (ulong)_engine.Options.MaxWalTransactions;
-
-    /// <summary>
-    /// Whether cleaning should start. It starts shortly before only the cleaner's reserved slots are left, since other writers need space
-    /// in the meantime. It does not start much earlier: the more slots are kept free, the fuller the others are, and the more cleaning
-    /// costs.
-    /// </summary>
-    private bool IsLowOnFreeSlots =>
-        _engine.Segments.FreeSlots < Math.Max(
-            4, Math.Min(_engine.Segments.SlotCount / 8, _engine.Segments.SlotsForCleaning + 2 + _engine.Segments.SlotCount / 64));
-
-    /// <summary>
-    /// Whether cleaning is needed and likely to reclaim space. After a pass that reclaimed nothing, the next one waits for more garbage.
-    /// </summary>
-    private bool ShouldClean =>
-        IsLowOnFreeSlots && _engine.Segments.GarbageBytes > Volatile.Read(ref _unreclaimableBytes) + _engine.Segments.SegmentBytes;
+    /// <summary>If the index is larger than its cache, replay reads the disk for most transactions, so it gets fewer of them.</summary>
+    private bool IsWalOverLimit => _commits.WalBytes > _engine.MaxWalBytes || _commits.DurableSequence > _engine.Manifest.Sequence
+        + (ulong)(_engine.Options.MaxWalTransactions / (_engine.Manifest.RunBytes > 4 * _engine.Options.IndexMemoryBytes ? 3 : 1));
 
     /// <summary>Whether a checkpoint is needed to measure the index. Only a checkpoint shows how much it has grown or shrunk.</summary>
-    private bool NeedsIndexSizeUpdate => _engine.IsIndexNearlyFull && _engine.Sequence - _engine.Manifest.Sequence >= 1024;
+    private bool NeedsIndexSizeUpdate => _engine.Space.IsIndexNearlyFull
+        && (_engine.Sequence - _engine.Manifest.Sequence >= 1024 || _engine.ChangeBytes > _engine.Manifest.RunBytes / 64 + (128 << 10));
+
+    private bool NeedsCheckpoint =>
+        IsWalOverLimit || _engine.ChangeBytes > _engine.MaxChangeBytes || _engine.Segments.NeedsCheckpoint || NeedsIndexSizeUpdate;
+
+    private bool AreWorkersIdle => _reclaimWorker.IsIdle && _mergeWorker.IsIdle;
 
     private bool NeedsWork =>
-        NeedsIndexSizeUpdate || NeedsDestaging || IsWalOverLimit || ShouldClean || _engine.Index.ChangesExceedMemory
-        || _engine.Index.NeedsCompaction || !_engine.WalFileManager.IsNextReady || _engine.Segments.NeedsPreallocation
-        || _engine.Segments.NeedsCheckpoint;
+        NeedsCheckpoint || NeedsDestaging || !_engine.WalFileManager.IsNextReady || _engine.Segments.NeedsPreallocation;
 
     private void Run()
     {
@@ -144,10 +138,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
             while (!_stopping && !_engine.HasFailed)
             {
                 RunIteration();
-                if (!_compactor.IsInProgress && !_engine.Index.NeedsCompaction)
-                {
-                    WaitForWork();
-                }
+                WaitForWork();
             }
         }
         catch (Exception e)
@@ -179,6 +170,12 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         {
             bool isIdle = !TestAndClearReadActivity() && written == _commits.DurableSequence;
             written = _commits.DurableSequence;
+            if (isIdle)
+            {
+                _reclaimer.OnDiskIdle(written);
+                WakeReclaimerIfNeeded();
+            }
+
             wait = !isIdle
                 ? _engine.Options.IdleTimeout
                 : PrezeroSegment() ? _engine.Options.IdleTimeout / 10 : 10 * _engine.Options.IdleTimeout;
@@ -225,16 +222,8 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         bool isReady = TryPrepareWal();
         DestageIfNeeded();
 
-        bool isLowOnSlots = IsLowOnFreeSlots;
-        int freeBefore = _engine.Segments.FreeSlots;
-        if (isLowOnSlots)
-        {
-            RunCleaner();
-        }
-
         _currentWaiters.AddRange(DrainWaiters());
-        if (!isReady || IsWalOverLimit || isLowOnSlots || _engine.Segments.NeedsCheckpoint
-            || _engine.Index.ChangesExceedMemory || NeedsIndexSizeUpdate || _currentWaiters.Count > 0)
+        if (!isReady || NeedsCheckpoint || _engine.Segments.MayGainFromCheckpoint || _currentWaiters.Count > 0)
         {
             Checkpoint();
             _currentWaiters.ForEach(static w => w.TrySetResult());
@@ -246,19 +235,28 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
             _engine.WalFileManager.PrepareNextFile(); // This uses the space that the checkpoint has freed.
         }
 
-        _compactor.RunMergeStep();
-        if (_engine.Index.NeedsCompaction)
+        WakeReclaimerIfNeeded();
+        if (_mergeWorker.IsIdle && _compactor.HasWork)
         {
-            _engine.Index.Compact(_engine.StoreLock, IsDeletedRecord);
+            _mergeWorker.Wake();
         }
 
+        // A writer that waits for space gives up after a few rounds in which nothing more can be done. Busy workers wake this loop again.
         lock (_engine.StoreLock)
         {
-            bool gained = !isLowOnSlots || _engine.Segments.FreeSlots > freeBefore;
-            Volatile.Write(ref _unreclaimableBytes, gained ? 0 : _engine.Segments.GarbageBytes);
-            _engine.Index.GrowIfNeeded();
-            _submitter!.MaintenanceRounds++;
-            Monitor.PulseAll(_engine.StoreLock);
+            _submitter!.MaintenanceRounds += AreWorkersIdle ? 1 : 0;
+            if (AreWorkersIdle)
+            {
+                Monitor.PulseAll(_engine.StoreLock);
+            }
+        }
+    }
+
+    private void WakeReclaimerIfNeeded()
+    {
+        if (_reclaimWorker.IsIdle && _reclaimer.HasWork)
+        {
+            _reclaimWorker.Wake();
         }
     }
 
@@ -279,14 +277,6 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
 
     private bool ExceedsStagingLimit(long bytes, int count) => _engine.Staging.MemoryBytes > bytes || _engine.Staging.Count > count;
 
-    private bool IsDeletedRecord(IndexKey key, ReadOnlySpan<byte> value)
-    {
-        lock (_engine.StoreLock)
-        {
-            return _engine.Catalog.IsDeletedMeta(key, value);
-        }
-    }
-
     private void DestageIfNeeded()
     {
         if (NeedsDestaging)
@@ -295,7 +285,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
             // it is destaged, so stop when a checkpoint is needed.
             _destager.Run(
                 ulong.MaxValue,
-                () => IsWalOverLimit || !ExceedsStagingLimit(_engine.MaxStagedBytes * 3 / 8, _engine.Options.OnodeCacheSize * 3 / 8),
+                () => NeedsCheckpoint || !ExceedsStagingLimit(_engine.MaxStagedBytes * 3 / 8, _engine.Options.OnodeCacheSize * 3 / 8),
                 isUrgent: false);
         }
     }
@@ -309,7 +299,18 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
 
         _destager.Run(sequence, static () => false);
+        (int FreeSlots, ulong WalFile) before = (_engine.Segments.FreeSlots, _engine.Manifest.WalFile);
         _checkpointer.Run();
+        if (_engine.Segments.FreeSlots > before.FreeSlots || _engine.Manifest.WalFile > before.WalFile)
+        {
+            _reclaimer.OnSlotsReleased();
+        }
+
+        // On a full device, a checkpoint has to fit into the few segments that are free.
+        long usual = _engine.Options.IndexMemoryBytes / 4;
+        bool isShortOfSpace = _engine.Storage.FastBytes is null && _engine.Storage.FreeBytes < 4 * usual;
+        _engine.MaxChangeBytes = isShortOfSpace ? Math.Min(usual, _engine.Segments.SegmentBytes / 2) : usual;
+        _engine.NotifyWaiters();
     }
 
     /// <summary>
@@ -352,21 +353,6 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
 
         return file is not null;
-    }
-
-    /// <summary>Runs the cleaner, unless so many segments are already dead that a checkpoint alone frees enough.</summary>
-    private void RunCleaner()
-    {
-        bool enough;
-        lock (_engine.StoreLock)
-        {
-            enough = _engine.Segments.DeadCount > _engine.Segments.SlotCount / 16;
-        }
-
-        if (!enough)
-        {
-            _segmentCleaner.Run();
-        }
     }
 
     private StoreFailedException CreateStoppedException() =>

@@ -1,198 +1,219 @@
-using Cairn.Objects.Binary;
 using Cairn.Store.Catalog;
+using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
-using Cairn.Store.Index;
 using Cairn.Store.Reading;
 using Cairn.Store.Segments;
 
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// The segment cleaner: empties the segments with the least live data by relocating that data. To find the objects that use them, it scans
-/// the runs of the last checkpoint once per batch of segments, so the store needs no reverse map from segments to objects. References newer
-/// than the checkpoint are found after the next one.
+/// Empties the segments with the least live data, one at a time, beside the clients. It reads the segment sequentially, looks up the chunks
+/// that its owner records list, and moves what they still have there. The data is written in the order of the objects, and adjacent
+/// extents are joined.
 /// </summary>
-internal sealed class SegmentCleaner(EngineContext engine) : IDisposable
+internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : IDisposable
 {
-    /// <summary>
-    /// A batch reclaims 1/16 of all slots. Larger batches would save index scans, but would include segments whose data is still mostly
-    /// live.
-    /// </summary>
-    private const int ReclaimDivisor = 16;
-    private const int ChunksPerLock = 32;
-    private readonly ExtentMover _mover = new(engine, AppendStream.Clean);
+    /// <summary>The lookups of a batch go to the disk together, and take a fraction of a millisecond under the lock.</summary>
+    private const int ChunksPerLock = 64;
+
+    private const int OwnerRecordsPerLock = 16;
+
+    /// <summary>A commit may have to wait for one read of this size.</summary>
+    private const int ReadBytes = 512 << 10;
+
+    /// <summary>Below this fraction of live data, reading only the live extents is cheaper.</summary>
+    private const int SparseDivisor = 64;
+
+    /// <summary>One pass over the segment table selects this fraction of it, so that the cost for each victim is constant.</summary>
+    private const int CandidateDivisor = 256;
+
     private readonly DiskReader _disk = new(engine.Buffers);
-    private readonly List<(ulong Uid, uint Chunk)> _candidates = [];
+    private readonly byte[] _chunkData = new byte[ExtentLayout.ChunkBytes];
+    private readonly Queue<Segment> _candidates = [];
 
     /// <summary>Segments with an unreadable block. They are skipped until a scrub has repaired the object.</summary>
     private readonly HashSet<(int Slot, uint Generation)> _unreadable = [];
 
-    public long BytesWritten => _mover.BytesWritten;
+    private AlignedBuffer? _content;
 
-    /// <summary>Cleans one batch of segments. Their space is free after the next checkpoint.</summary>
-    /// <returns>False if there was nothing worth cleaning.</returns>
+    /// <summary>Cleans one segment. Its space is free after the next checkpoint.</summary>
+    /// <returns>False if there was nothing worth cleaning, or no space for the data.</returns>
     public bool Run()
     {
-        HashSet<int> victims;
-        lock (engine.StoreLock)
-        {
-            victims = SelectVictims();
-        }
-
-        if (victims.Count == 0)
+        if (PinVictim() is not { } victim)
         {
             return false;
         }
 
-        using var runs = new IndexRunMerger(engine.Storage, engine.Manifest.Runs);
-        while (CollectCandidates(runs, victims) && MoveCandidates(victims))
+        try
         {
-        }
-
-        _mover.Flush();
-        return true;
-    }
-
-    public void Dispose() => _mover.Dispose();
-
-    /// <summary>
-    /// Selects the segments that reclaim the most space for the least data moved. All their live data must fit in the free space: the
-    /// segments become empty only at the end of the scan, so a scan that ran out of space would have consumed it without reclaiming any.
-    /// </summary>
-    private HashSet<int> SelectVictims()
-    {
-        long freeBytes = (long)engine.Segments.SlotsAvailableToCleaner * engine.Segments.SegmentBytes;
-        long bytesToReclaim = (long)Math.Max(2, engine.Segments.SlotCount / ReclaimDivisor) * engine.Segments.SegmentBytes;
-        var victims = new HashSet<int>();
-        foreach (Segment segment in engine.Segments.All
-            .Where(
-                s => s is { State: SegmentState.Sealed, LiveBytes: > 0, Pending.Count: 0 } && !_unreadable.Contains((s.Slot, s.Generation)))
-            .OrderBy(static s => s.LiveBytes))
-        {
-            // The maximum space that the segment's live data can occupy after relocation.
-            freeBytes -= segment.LiveBytes + (segment.LiveBytes / ExtentLayout.PaddingDivisor);
-            if (freeBytes < 0 || segment.LiveBytes > engine.Segments.SegmentBytes * 9L / 10 || bytesToReclaim <= 0)
+            (long liveBytes, long gain) = (victim.LiveBytes, engine.Segments.SegmentBytes - victim.LiveBytes);
+            bool isRead = liveBytes >= engine.Segments.SegmentBytes / SparseDivisor && TryReadContent(victim, gain / 4);
+            ChunkId[][] batches = [.. ReadOwners(victim).Order().Distinct().Chunk(ChunksPerLock)];
+            foreach (ChunkId[] batch in batches)
             {
-                break;
-            }
-
-            bytesToReclaim -= engine.Segments.SegmentBytes - segment.LiveBytes;
-            victims.Add(segment.Slot);
-        }
-
-        return victims;
-    }
-
-    /// <summary>
-    /// Continues the scan until it has a batch of chunks that had data in the victim segments at the time of the checkpoint.
-    /// </summary>
-    /// <returns>False if none remain.</returns>
-    private bool CollectCandidates(IndexRunMerger runs, HashSet<int> victims)
-    {
-        _candidates.Clear();
-        while (_candidates.Count < ChunksPerLock && runs.MoveNext() && runs.Key.Kind <= IndexRecordKind.Chunk)
-        {
-            if (!runs.IsTombstone && runs.Key.Kind >= IndexRecordKind.Onode && UsesAnySegment(runs, victims))
-            {
-                _candidates.Add((runs.Key.Owner, runs.Key.Item));
-            }
-        }
-
-        return _candidates.Count > 0;
-    }
-
-    private static bool UsesAnySegment(IndexRunMerger runs, HashSet<int> victims)
-    {
-        var chunk = new ByteReader(runs.Value);
-        return runs.Key.Kind == IndexRecordKind.Onode
-            ? OnodeCodec.UsesAnySegment(runs.Value, victims)
-            : ChunkCodec.UsesAnySegment(ref chunk, victims);
-    }
-
-    /// <summary>Relocates the data that the candidate chunks still have in the victim segments.</summary>
-    /// <returns>False if there is no space for the data.</returns>
-    private bool MoveCandidates(HashSet<int> victims)
-    {
-        var found = new List<LiveChunk>();
-        lock (engine.StoreLock)
-        {
-            engine.ThrowIfFailed();
-            foreach ((ulong uid, uint number) in _candidates)
-            {
-                if (engine.Catalog.FindByUid(uid) is { } onode && engine.Catalog.FindChunk(onode, number) is { } chunk)
+                Pace((isRead ? gain - (gain / 4) : gain) / batches.Length);
+                if (!FindLiveExtents(victim, batch).TrueForAll(found => Move(victim, found.Id, found.Extents, isRead)))
                 {
-                    PinLiveExtents(onode, number, chunk, victims, found);
+                    return false;
                 }
             }
 
-            engine.Catalog.TrimCache();
-        }
-
-        try
-        {
-            return found.TrueForAll(RelocateChunk);
+            return mover.Flush() && (victim.LiveBytes < liveBytes || Skip(victim));
         }
         finally
         {
             lock (engine.StoreLock)
             {
-                found.ForEach(chunk => chunk.Extents.ForEach(e => engine.Segments[e.Slot].Pins--));
+                victim.Pins--;
             }
         }
     }
 
-    private void PinLiveExtents(Onode onode, uint number, Chunk chunk, HashSet<int> victims, List<LiveChunk> found)
+    /// <summary>Frees the memory for a segment, and lets writers run freely, until the next run.</summary>
+    public void Dispose()
     {
-        var extents = new List<Extent>();
-        foreach (ref readonly Extent extent in chunk.Extents)
-        {
-            if (extent.IsStored && victims.Contains(extent.Slot))
-            {
-                engine.Segments[extent.Slot].Pins++;
-                extents.Add(extent);
-            }
-        }
-
-        if (extents.Count > 0)
-        {
-            found.Add(new LiveChunk(onode.Uid, number, onode.Id.ToString(), extents));
-        }
+        engine.CleanerPacer.Grant(null);
+        _candidates.Clear();
+        _content?.Dispose();
+        _content = null;
     }
 
-    private bool RelocateChunk(LiveChunk found)
+    private bool IsEligible(Segment segment) => segment is { State: SegmentState.Sealed, LiveBytes: > 0, Pending.Count: 0 }
+        && segment.LiveBytes <= engine.Segments.SegmentBytes * 9L / 10 && !_unreadable.Contains((segment.Slot, segment.Generation));
+
+    private Segment? PinVictim()
     {
-        foreach (Extent extent in found.Extents)
+        for (int pass = 0; pass < 2; pass++)
         {
-            byte[] bytes = new byte[extent.Length];
-            ExtentRead read;
             lock (engine.StoreLock)
             {
-                read = new ExtentRead(engine.Segments[extent.Slot], engine.Segments.GetFile(extent.Slot), extent, 0);
+                while (_candidates.TryDequeue(out Segment? segment))
+                {
+                    if (IsEligible(segment))
+                    {
+                        segment.Pins++;
+                        engine.Segments.GetFile(segment.Slot);
+                        return segment;
+                    }
+                }
             }
 
-            try
-            {
-                _disk.Read([read], bytes, found.Name);
-            }
-            catch (ObjectCorruptException)
-            {
-                // Leave the extent in place, so that reads report the object as corrupt and scrubs detect it. Moving it would recompute the
-                // checksum and make the corrupt data appear valid.
-                _unreadable.Add((extent.Slot, read.Segment.Generation));
-                continue;
-            }
-
-            if (!_mover.CanFit(extent.Length) && !_mover.Flush())
-            {
-                return false;
-            }
-
-            bytes.CopyTo(_mover.Add(found.Uid, found.Chunk, [extent]));
+            // This reads the table without the lock. Slots are never removed from it, and the result is checked above.
+            IReadOnlyList<Segment> all = engine.Segments.All;
+            Enumerable.Range(0, all.Count).Select(slot => all[slot]).OfType<Segment>().Where(IsEligible).OrderBy(static s => s.LiveBytes)
+                .Take((all.Count / CandidateDivisor) + 1).ToList().ForEach(_candidates.Enqueue);
         }
 
+        return null;
+    }
+
+    /// <returns>False if a block is unreadable. The live extents must then be read one by one.</returns>
+    private bool TryReadContent(Segment victim, long progress)
+    {
+        _content ??= new AlignedBuffer(engine.Segments.SegmentBytes);
+        try
+        {
+            for (int at = 0; at < _content.Capacity; at += ReadBytes)
+            {
+                Pace(progress * ReadBytes / _content.Capacity);
+                victim.File!.Read(at, _content.Span.Slice(at, ReadBytes));
+            }
+
+            return true;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    private List<ChunkId> ReadOwners(Segment victim)
+    {
+        List<ChunkId> owners = [];
+        for ((int first, bool hasMore) = (0, true); hasMore; first += OwnerRecordsPerLock)
+        {
+            lock (engine.StoreLock)
+            {
+                hasMore = engine.IndexReader.Query(
+                    first, from => engine.Catalog.SegmentRecords.ReadOwners(victim, from, OwnerRecordsPerLock, owners));
+            }
+        }
+
+        return owners;
+    }
+
+    private List<(ChunkId Id, Extent[] Extents)> FindLiveExtents(Segment victim, ChunkId[] batch)
+    {
+        List<(ChunkId, Extent[])> found = [];
+        List<Extent> adjacent = [];
+        engine.StoreLock.YieldToWaiters();
+        lock (engine.StoreLock)
+        {
+            StoreCatalog catalog = engine.Catalog;
+            foreach (Chunk chunk in engine.IndexReader.Query(batch, ids => Array.ConvertAll(ids, catalog.FindChunk)).OfType<Chunk>())
+            {
+                ReadOnlySpan<Extent> extents = chunk.Extents;
+                for (int i = 0; i < extents.Length; i++)
+                {
+                    if (!extents[i].IsStored || extents[i].Slot != victim.Slot)
+                    {
+                        continue;
+                    }
+
+                    adjacent.Add(extents[i]);
+                    if (i + 1 == extents.Length || !extents[i + 1].IsStored || extents[i + 1].Slot != victim.Slot
+                        || extents[i + 1].Offset != extents[i].End)
+                    {
+                        found.Add((chunk.Id, [.. adjacent]));
+                        adjacent.Clear();
+                    }
+                }
+            }
+
+            catalog.TrimCache();
+        }
+
+        return found;
+    }
+
+    /// <param name="extents">Adjacent extents.</param>
+    /// <returns>False if there is no space for the data.</returns>
+    private bool Move(Segment victim, ChunkId id, Extent[] extents, bool isRead)
+    {
+        Span<byte> data = _chunkData.AsSpan(0, extents[^1].End - extents[0].Offset);
+        try
+        {
+            foreach (Extent extent in extents)
+            {
+                ExtentRead piece = new(victim, victim.File!, extent, extent.Offset - extents[0].Offset);
+                if (!isRead || !DiskReader.TryVerifyAndCopy(piece, _content!.Span[extent.Position..], data, new ReadContext(victim)))
+                {
+                    _disk.Read([piece], data, $"{id}");
+                }
+            }
+        }
+        catch (ObjectCorruptException)
+        {
+            // Leave the extent in place, so that reads report the object as corrupt and scrubs detect it. Moving it would recompute the
+            // checksum and make the corrupt data appear valid.
+            return Skip(victim);
+        }
+
+        return mover.TryAdd(id, extents, data);
+    }
+
+    private bool Skip(Segment victim)
+    {
+        _unreadable.Add((victim.Slot, victim.Generation));
         return true;
     }
 
-    private sealed record LiveChunk(ulong Uid, uint Chunk, string Name, List<Extent> Extents);
+    /// <summary>Lets writers use a share of the space that a step reclaims. The share falls as the cleaner falls further behind.</summary>
+    private void Pace(long reclaimedBytes)
+    {
+        double lag = engine.Segments.CleanerLag;
+        engine.CleanerPacer.Grant(lag > 0.25 ? (long)(reclaimedBytes * Math.Max(0.25, 2 - (2 * lag))) : null);
+    }
 }

@@ -1,9 +1,11 @@
 using System.Diagnostics;
+using System.Runtime.InteropServices;
 using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Store.Commit;
 using Cairn.Store.Devices;
 using Cairn.Store.Extents;
+using Cairn.Store.Rings;
 
 namespace Cairn.Store.Reading;
 
@@ -15,6 +17,10 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
 {
     private const int MaxRunBytes = 1 << 20;
     private const int MaxDirectRunBytes = 4 << 20;
+
+    /// <summary>Pieces are read together if there are this many, and they are this small on average.</summary>
+    private const int MinScatteredPieces = 4;
+    private const int MaxScatteredPieceBytes = 48 << 10;
 
     /// <summary>The latency of reads that went to the disk.</summary>
     public LatencyMeter Latency { get; } = new();
@@ -32,6 +38,13 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     /// <exception cref="ObjectCorruptException">A unit does not match its checksum, or could not be read.</exception>
     public unsafe bool Read(IReadOnlyList<ExtentRead> pieces, Span<byte> result, int count, in ReadContext context)
     {
+        if (pieces.Count >= MinScatteredPieces && context.PageCache != PageCacheMode.CachedOnly
+            && pieces.Sum(static p => (long)p.Extent.StoredLength) <= (long)pieces.Count * MaxScatteredPieceBytes)
+        {
+            ReadScattered(pieces, result, context);
+            return context.PageCache != PageCacheMode.Bypass;
+        }
+
         // Pin the array. Otherwise the garbage collector could move it off its block boundary before the disk fills it.
         fixed (byte* pinned = result)
         {
@@ -98,15 +111,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
                 continue;
             }
 
-            last = first;
-            long from = pieces[first].Extent.Position & -IBlockFile.BlockSize;
-            long to = GetAlignedEnd(pieces[first].Extent);
-            while (last + 1 < pieces.Count && IsAdjacent(pieces[last], pieces[last + 1])
-                && GetAlignedEnd(pieces[last + 1].Extent) - from <= MaxRunBytes)
-            {
-                to = GetAlignedEnd(pieces[++last].Extent);
-            }
-
+            (last, long from, long to) = FindRun(pieces, first);
             AlignedBuffer buffer = buffers.Rent((int)(to - from));
             try
             {
@@ -121,6 +126,55 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         }
 
         return isCached;
+    }
+
+    /// <summary>Sends the reads for up to a buffer's worth of pieces to the disk together.</summary>
+    private void ReadScattered(IReadOnlyList<ExtentRead> pieces, Span<byte> result, in ReadContext context)
+    {
+        AlignedBuffer buffer = buffers.Rent(
+            (int)Math.Min(MaxRunBytes, pieces.Sum(static p => GetAlignedEnd(p.Extent) - (p.Extent.Position & -IBlockFile.BlockSize))));
+        (List<BlockRead> reads, List<(int First, int Last, int At)> runs) = ([], []);
+        try
+        {
+            for (int next = 0; next < pieces.Count; reads.Clear(), runs.Clear())
+            {
+                for (int at = 0; next < pieces.Count && FindRun(pieces, next) is var run && at + run.To - run.From <= buffer.Capacity;)
+                {
+                    reads.Add(new BlockRead(pieces[next].File, run.From, buffer.AsIoBuffer((int)(run.To - run.From), at)));
+                    runs.Add((next, run.Last, at));
+                    (next, at) = (run.Last + 1, at + reads[^1].Buffer.Length);
+                }
+
+                bool[] isRead = BatchReader.TryRead(CollectionsMarshal.AsSpan(reads), context.PageCache != PageCacheMode.Bypass);
+                for (int i = 0; i < runs.Count; i++)
+                {
+                    Span<byte> bytes = buffer.Span.Slice(runs[i].At, reads[i].Buffer.Length);
+                    _ = isRead[i] || Read(reads[i].File, reads[i].Offset, bytes, context);
+                    for (int p = runs[i].First; p <= runs[i].Last; p++)
+                    {
+                        VerifyAndCopy(pieces[p], bytes[(int)(pieces[p].Extent.Position - reads[i].Offset)..], result, context);
+                    }
+                }
+            }
+        }
+        finally
+        {
+            buffers.Return(buffer);
+        }
+    }
+
+    /// <summary>Returns the last piece that can be read in one I/O with the first, and the blocks of that I/O.</summary>
+    private static (int Last, long From, long To) FindRun(IReadOnlyList<ExtentRead> pieces, int first)
+    {
+        int last = first;
+        (long from, long to) = (pieces[first].Extent.Position & -IBlockFile.BlockSize, GetAlignedEnd(pieces[first].Extent));
+        while (last + 1 < pieces.Count && IsAdjacent(pieces[last], pieces[last + 1])
+            && GetAlignedEnd(pieces[last + 1].Extent) - from <= MaxRunBytes)
+        {
+            to = Math.Max(to, GetAlignedEnd(pieces[++last].Extent));
+        }
+
+        return (last, from, to);
     }
 
     private bool ReadViaBounceBuffer(

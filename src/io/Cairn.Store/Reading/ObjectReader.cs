@@ -7,6 +7,7 @@ using Cairn.Store.Engine;
 using Cairn.Store.Extents;
 using Cairn.Store.Rings;
 using Cairn.Store.Segments;
+using Cairn.Store.Transactions;
 
 namespace Cairn.Store.Reading;
 
@@ -87,9 +88,8 @@ internal sealed class ObjectReader
         mode = isForSend ? CacheMode.Random : mode;
         using (_engine.StoreLock.Enter())
         {
-            _engine.ThrowIfFailed();
-            Collection? collection = _engine.Catalog.Find(pg);
-            onode = collection is null ? null : _engine.Catalog.Find(collection, id);
+            onode = _engine.IndexReader.Query(
+                (Reader: this, pg, id, offset, length), static s => s.Reader.Prefetch(s.pg, s.id, s.offset, s.length));
             if (onode is null)
             {
                 return new ValueTask<StoreBuffer?>((StoreBuffer?)null);
@@ -131,6 +131,19 @@ internal sealed class ObjectReader
             || (isForSend && count > MaxCachedReadBytes && onode.IsInPageCache && TryDeferRead(buffer, memory, count, fromDisk, onode))
             ? new ValueTask<StoreBuffer?>(buffer)
             : new ValueTask<StoreBuffer?>(ReadOnThreadPool(buffer, memory, count, fromDisk, mode, onode));
+    }
+
+    /// <summary>Finds an object with the chunks that a read needs, including those that it may read ahead.</summary>
+    private Onode? Prefetch(PgId pg, ObjectId id, ulong offset, int length)
+    {
+        Onode? onode = _engine.Catalog.Find(pg) is { } collection ? _engine.Catalog.Find(collection, id) : null;
+        if (onode is not null)
+        {
+            bool readsAhead = offset == onode.LastReadEnd && length <= MaxSequentialReadBytes && onode.Size > ExtentLayout.ChunkBytes;
+            TransactionPrefetcher.PrefetchRead(_engine.Catalog, onode, offset, (ulong)length + (readsAhead ? 2 * (ulong)_maxWindow : 0));
+        }
+
+        return onode;
     }
 
     /// <summary>

@@ -24,7 +24,7 @@ internal sealed class StoreView(EngineContext engine)
     {
         lock (engine.StoreLock)
         {
-            return [.. engine.Catalog.Collections.Select(static c => c.Pg)];
+            return [.. engine.Catalog.Collections.All.Select(static c => c.Pg)];
         }
     }
 
@@ -33,8 +33,8 @@ internal sealed class StoreView(EngineContext engine)
         // Every operation calls this, so it is inlined by hand: the shared helper would allocate closures.
         using (engine.StoreLock.Enter())
         {
-            engine.ThrowIfFailed();
-            Onode? onode = engine.Catalog.Find(pg) is { } collection ? engine.Catalog.Find(collection, id) : null;
+            Onode? onode = engine.IndexReader.Query(
+                (engine.Catalog, pg, id), static s => s.Catalog.Find(s.pg) is { } collection ? s.Catalog.Find(collection, s.id) : null);
             stat = onode?.Stat ?? default;
             engine.Catalog.TrimCache();
             return onode is not null;
@@ -47,38 +47,61 @@ internal sealed class StoreView(EngineContext engine)
     public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone) =>
         Query(pg, clone, onode => DataRangeLister.ListCloneOwnedRanges(engine.Catalog, onode), []);
 
-    public long GetCloneBytes(PgId pg) => Query(pg, static collection => collection.CloneBytes, 0);
+    /// <remarks>Only the PG's own thread changes its clones, and only that thread asks.</remarks>
+    public long GetCloneBytes(PgId pg)
+    {
+        if (Query(pg, static collection => collection.CloneBytes, 0) is { } known)
+        {
+            return known;
+        }
+
+        long sum = CreateLister(pg).SumCloneBytes();
+        return Query(pg, collection => (collection.CloneBytes, collection.IsDirty) = (sum, true), default).Item1 ?? 0;
+    }
 
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => Query(pg, id, onode => onode.GetXattr(name), null);
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id) =>
         Query(pg, id, static onode => (IReadOnlyList<KeyValuePair<string, byte[]>>)[.. onode.Xattrs], []);
 
-    public byte[]? GetOmap(PgId pg, ObjectId id, string key) => Query(pg, id, onode => engine.Catalog.GetOmap(onode, key), null);
+    public byte[]? GetOmap(PgId pg, ObjectId id, string key) => id.Snapshot == ObjectId.Head
+        ? Query(pg, id, onode => engine.Catalog.Omap.GetCurrent(onode, key), null)
+        : ListOmap(pg, id, key, key + '\0', max: 1).FirstOrDefault().Value;
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetOmapRange(PgId pg, ObjectId id, string? after, int max) =>
-        Query(pg, id, onode => engine.Catalog.GetOmapRange(onode, after, max), []);
+        ListOmap(pg, id, after is null ? "" : after + '\0', to: null, max);
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) =>
-        Query(pg, collection => CollectionLister.List(engine.Catalog, collection, after, max), []);
+        CreateLister(pg).ListHeads(after, max);
 
-    public byte[]? GetMeta(PgId pg, string key) => Query(pg, collection => engine.Catalog.GetMeta(collection, key), null);
+    public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped) =>
+        CreateLister(pg).ListByNamespace(after, max, isSkipped);
+
+    public byte[]? GetMeta(PgId pg, string key) => Query(pg, collection => engine.Catalog.Collections.GetMeta(collection, key), null);
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> ListMeta(PgId pg, string from, string to) =>
-        Query(pg, collection => engine.Catalog.ListMeta(collection, from, to), []);
+        Query(pg, collection => engine.Catalog.Collections.ListMeta(collection, from, to), []);
 
     public IReadOnlyList<KeyValuePair<Eversion, byte[]>> ListLog(PgId pg) =>
-        Query(pg, collection => engine.Catalog.ListLog(collection), []);
+        Query(pg, collection => engine.Catalog.Log.List(collection), []);
 
     /// <summary>Completes when no read is using the store's memory or files.</summary>
     public Task StopAsync() => _reader.StopAsync();
+
+    private KeyspaceLister CreateLister(PgId pg) =>
+        new(engine.Catalog, engine.IndexReader.Scan, pg.Pool, Query(pg, static collection => collection.Keyspaces.List(), []));
+
+    private List<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, string from, string? to, int max) =>
+        Query(pg, id, static onode => (onode.OmapId, onode.OmapGeneration), default) is ( > 0 and var omap, var generation) && max > 0
+            ? new OmapLister(engine.IndexReader.Scan, omap, generation).List(from, to, max)
+            : [];
 
     private T Query<T>(PgId pg, Func<Collection, T> query, T defaultValue)
     {
         using (engine.StoreLock.Enter())
         {
-            engine.ThrowIfFailed();
-            T result = engine.Catalog.Find(pg) is { } collection ? query(collection) : defaultValue;
+            T result = engine.IndexReader.Query(
+                (engine.Catalog, pg, query, defaultValue), static s => s.Catalog.Find(s.pg) is { } found ? s.query(found) : s.defaultValue);
             engine.Catalog.TrimCache();
             return result;
         }

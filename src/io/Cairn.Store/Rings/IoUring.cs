@@ -109,6 +109,21 @@ internal sealed unsafe class IoUring : IDisposable
         }
     }
 
+    /// <summary>Submits the prepared operations, and waits until this many completions can be reaped.</summary>
+    public void SubmitAndWait(int count)
+    {
+        const int GetEvents = 1;
+        while (Volatile.Read(ref GetRingField(_layout.CompletionTail)) - GetRingField(_layout.CompletionHead) < count)
+        {
+            nint unsubmitted = (nint)(_prepared - Volatile.Read(ref GetRingField(_layout.SubmissionHead)));
+            if (Libc.syscall(Enter, Descriptor, unsubmitted, count, GetEvents, 0, 0) < 0
+                && Marshal.GetLastPInvokeError() is not (Interrupted or TryAgain or Busy))
+            {
+                throw CreateException("io_uring_enter");
+            }
+        }
+    }
+
     public bool TryReap(out CompletionEntry completionEntry)
     {
         completionEntry = default;

@@ -1,4 +1,5 @@
 using Cairn.Store.Devices;
+using Cairn.Store.Extents;
 
 namespace Cairn.Store.Segments;
 
@@ -14,6 +15,15 @@ internal sealed class Segment(int slot)
 
     /// <summary>The number of bytes that objects still reference.</summary>
     public long LiveBytes { get; set; }
+
+    /// <summary>The number of its owner records in the index. See <see cref="SegmentRecords"/>.</summary>
+    public int OwnerRecords { get; set; }
+
+    /// <summary>The owners that are not in a record yet, or null.</summary>
+    public List<ChunkId>? NewOwners { get; set; }
+
+    /// <summary>Whether <see cref="LiveBytes"/> or <see cref="OwnerRecords"/> differs from the index.</summary>
+    public bool IsUsageDirty { get; set; }
 
     /// <summary>The offset of the next append.</summary>
     public int WriteOffset { get; set; }

@@ -20,6 +20,12 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
 
     private const int MaxCleaningSlots = 8;
 
+    /// <summary>The cleaner works ahead by up to this many slots, so that it needs a checkpoint only for every few gigabytes.</summary>
+    private const int MaxHeadroomSlots = 96;
+
+    /// <summary>The number of free slots that are searched for one that has been written before.</summary>
+    private const int MaxSearchedSlots = 256;
+
     /// <summary>The number of slots reserved for destaging and the cleaner.</summary>
     private const int SlotsForDestaging = 1;
 
@@ -56,19 +62,27 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// <summary>The free space that the file system reported when it failed to allocate a segment. That space is unusable.</summary>
     private long _unusableBytes;
 
-    /// <summary>The number of segments that have become dead since the last checkpoint began.</summary>
-    private int _deadSinceCheckpoint;
+    /// <summary>The sealed segments without live data, which the next checkpoint frees.</summary>
+    private readonly HashSet<Segment> _empty = [];
+
+    private readonly List<Segment> _dead = [];
+    private readonly HashSet<Segment> _inWal = [];
+
+    /// <summary>Whether startup has determined which slots are free.</summary>
+    private bool _isLoaded;
 
     public int SegmentBytes => segmentBytes;
 
-    /// <summary>
-    /// The number of slots reserved for the cleaner. With a single slot it could empty only one segment between two checkpoints, and
-    /// checkpoints would account for an eighth of all bytes written.
-    /// </summary>
+    /// <summary>The number of slots that do not count as capacity, so that the cleaner can empty several between two checkpoints.</summary>
     public int SlotsForCleaning => Math.Clamp(_slotsAvailable / 16, 1, MaxCleaningSlots);
 
-    /// <summary>The number of free slots guaranteed to the cleaner.</summary>
-    public int SlotsAvailableToCleaner => Math.Min(FreeSlots, SlotsForCleaning + SlotsForDestaging);
+    /// <summary>
+    /// How far the cleaner is behind: at most 0 if enough slots are free or will be after the next checkpoint, and 1 if only the reserved
+    /// ones are.
+    /// </summary>
+    public double CleanerLag => (double)(FreeSlotsAtStartOfCleaning - FreeSlots - _empty.Count - _dead.Count) / HeadroomSlots;
+
+    public int FreeSlotsAtStartOfCleaning => ReservedSlots + HeadroomSlots;
 
     /// <summary>The number of slots if the file system had space for all of them.</summary>
     public int PlannedSlots { get; } = slotCount;
@@ -77,7 +91,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     public bool IsLowOnSpace => _slotsAvailable < PlannedSlots;
 
     /// <summary>Whether the remaining free slots are reserved for destaging and cleaning, so that the WAL gets none.</summary>
-    public bool HasNoSlotForWal => FreeSlots <= SlotsForCleaning + SlotsWithheldFromWal;
+    public bool HasNoSlotForWal => FreeSlots < ReservedSlots;
 
     /// <summary>The current number of slots, which is lower than planned if the file system lacks space.</summary>
     public int SlotCount => _slotsAvailable;
@@ -142,16 +156,21 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         _open[(int)stream] is { } open && open.WriteOffset < segmentBytes ? segmentBytes - open.WriteOffset : segmentBytes;
 
     /// <summary>
-    /// Adds the bytes of an extent to the live count (+1) or subtracts them (-1). Unreferenced bytes in its blocks are not counted, since
+    /// Adds the bytes of an extent to the live count, or subtracts them. Unreferenced bytes in its blocks are not counted, since
     /// the cleaner does not move them.
     /// </summary>
-    public void AdjustLiveBytes(in Extent extent, int sign)
+    public Segment AdjustLiveBytes(int slot, long bytes)
     {
-        Segment segment = this[extent.Slot];
-        segment.LiveBytes += sign * extent.Length;
-        LiveBytes += sign * extent.Length;
-        _deadSinceCheckpoint += segment is { State: SegmentState.Sealed, LiveBytes: 0 } && sign < 0 ? 1 : 0;
+        Segment segment = this[slot];
+        segment.LiveBytes += bytes;
+        LiveBytes += bytes;
         Invariant.Require(segment.LiveBytes >= 0, "the live byte count of a segment is negative");
+        if (segment.State == SegmentState.Sealed && (segment.LiveBytes == 0 || segment.LiveBytes == bytes))
+        {
+            Seal(segment);
+        }
+
+        return segment;
     }
 
     /// <summary>
@@ -190,6 +209,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         }
 
         RefreshAvailableSlots();
+        _isLoaded = true;
     }
 
     /// <summary>Protects a slot until the next checkpoint, because a transaction in the WAL refers to it.</summary>
@@ -197,9 +217,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     {
         if (this[slot].State == SegmentState.Free)
         {
-            Segment segment = Acquire(slot);
-            segment.State = SegmentState.Sealed;
-            segment.WriteOffset = segmentBytes;
+            Seal(Acquire(slot));
         }
     }
 
@@ -209,49 +227,45 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// </summary>
     public void MarkDeadSegments(ulong checkpoint)
     {
-        _deadSinceCheckpoint = 0;
-        foreach (Segment segment in _segments)
+        foreach (Segment segment in _empty.Where(static s => s.Pending.Count == 0).ToArray())
         {
-            if (segment is { State: SegmentState.Sealed, LiveBytes: 0, Pending.Count: 0 })
-            {
-                segment.State = SegmentState.Dead;
-                segment.DeadSinceCheckpoint = checkpoint;
-            }
-            else if (segment is { State: SegmentState.Wal, LiveBytes: 0 })
-            {
-                // The slot is freed immediately if this checkpoint also ends its use as a WAL file.
-                segment.DeadSinceCheckpoint = checkpoint;
-            }
+            (segment.State, segment.DeadSinceCheckpoint) = (SegmentState.Dead, checkpoint);
+            _empty.Remove(segment);
+            _dead.Add(segment);
+        }
+
+        foreach (Segment segment in _inWal.Where(static s => s.LiveBytes == 0))
+        {
+            // The slot is freed immediately if this checkpoint also ends its use as a WAL file.
+            segment.DeadSinceCheckpoint = checkpoint;
         }
     }
-
-    public int DeadCount => _segments.Count(s => s.State == SegmentState.Dead || s is { State: SegmentState.Sealed, LiveBytes: 0 });
 
     /// <summary>Frees the segments that were dead before this checkpoint began. Must be called once the checkpoint is durable.</summary>
     public void FreeDeadSegments(ulong checkpoint)
     {
-        foreach (Segment segment in _segments)
-        {
-            if (segment is { State: SegmentState.Dead, Pins: 0 } && segment.DeadSinceCheckpoint <= checkpoint)
-            {
-                Free(segment);
-            }
-        }
+        _dead.FindAll(segment => segment.Pins == 0 && segment.DeadSinceCheckpoint <= checkpoint).ForEach(Free);
+        _dead.RemoveAll(static segment => segment.State == SegmentState.Free);
     }
 
     /// <summary>
-    /// Whether a checkpoint is needed to free dead segments. This is worthwhile when few free slots already have files: a client that keeps
-    /// overwriting large objects then reuses the same files, and the store does not grow.
+    /// Whether a checkpoint is needed to free empty segments. That is so before the free slots run out, and when few free slots already
+    /// have files: a client that keeps overwriting large objects then reuses the same files, and the store does not grow.
     /// </summary>
-    public bool NeedsCheckpoint => _deadSinceCheckpoint >= DeadSegmentThreshold && _free.Count < DeadSegmentThreshold / 2;
+    public bool NeedsCheckpoint => _empty.Count > 0 && (HasNoSlotForWal
+        || (FreeSlots <= ReservedSlots + (HeadroomSlots / 4) && _empty.Count >= HeadroomSlots / 4)
+        || (_empty.Count >= DeadSegmentThreshold && _free.Count < DeadSegmentThreshold / 2 && FreeSlots > ReservedSlots + HeadroomSlots));
+
+    /// <summary>Whether slots are short, and a checkpoint may free some that were pinned, or give the cleaner former WAL files.</summary>
+    public bool MayGainFromCheckpoint => HasNoSlotForWal && (_dead.Count > 0 || _inWal.Count > 2);
 
     /// <summary>
     /// Whether a file should be preallocated for a free slot. While other processes are filling the file system, the files for cleaning and
     /// destaging are allocated early, before that space is also gone.
     /// </summary>
     public bool NeedsPreallocation => (_open[0] ?? _open[1] ?? _open[2]) is not null && (IsLowOnSpace
-        ? _free.Count < SlotsForCleaning + SlotsForDestaging && AllocatedSlots < _slotsAvailable
-        : _free.Count < (FreeSlots > _slotsAvailable / 2 ? PreallocatedSlots : 1) && FreeSlots > SlotsForCleaning + 1);
+        ? _free.Count < CleanerSlots + SlotsForDestaging && AllocatedSlots < _slotsAvailable
+        : _free.Count < (FreeSlots > _slotsAvailable / 2 ? PreallocatedSlots : 1) && FreeSlots > CleanerSlots + 1);
 
     /// <summary>
     /// Acquires a slot whose file should be preallocated now. The caller calls <see cref="PreallocateFile"/> without the lock, and then
@@ -281,6 +295,21 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         file.Sync();
         storage.SyncDirectory(DirectoryName);
         return file;
+    }
+
+    /// <summary>Acquires a free slot whose file should be deleted. The caller does that without the lock, and returns the slot.</summary>
+    /// <returns>Null if none can be spared.</returns>
+    public Segment? AcquireForDeletion(bool isUrgent)
+    {
+        if (!_isLoaded || _free.Count == 0 || (!isUrgent && HasNoSlotForWal))
+        {
+            return null;
+        }
+
+        Segment segment = Acquire(_free.Max);
+        segment.File?.Dispose();
+        (segment.File, segment.IsPrewritten) = (null, false);
+        return segment;
     }
 
     /// <summary>Returns a slot that was acquired to prepare its file.</summary>
@@ -313,8 +342,10 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
             return null;
         }
 
-        Segment segment = Acquire(_free.Where(slot => this[slot].IsPrewritten).Concat(_free).Append(NextNewSlot).First());
+        Segment segment = Acquire(
+            _free.Take(MaxSearchedSlots).Where(slot => this[slot].IsPrewritten).Concat(_free).Append(NextNewSlot).First());
         segment.State = SegmentState.Wal;
+        _inWal.Add(segment);
         return segment;
     }
 
@@ -328,8 +359,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         RefreshAvailableSlots();
         int limit = (int)Math.Min(_slotsAvailable / 8, MaxPrezeroedBytes / segmentBytes);
         int wanted = Math.Min(limit, Math.Max(MinPrezeroedSegments, 2 * (_slotsAvailable - FreeSlots)));
-        int ready = _free.Where(slot => this[slot].IsPrewritten).Take(wanted).Count();
-        if (ready == wanted || FreeSlots - ready <= SlotsForCleaning + SlotsWithheldFromWal)
+        int ready = _free.Take(MaxSearchedSlots).Where(slot => this[slot].IsPrewritten).Take(wanted).Count();
+        if (ready == wanted || FreeSlots - ready <= CleanerSlots + SlotsWithheldFromWal)
         {
             return null;
         }
@@ -371,6 +402,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     {
         Segment segment = Acquire(slot);
         segment.State = SegmentState.Wal;
+        _inWal.Add(segment);
         segment.File = file;
     }
 
@@ -381,13 +413,13 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     public void ReleaseFromWal(int slot, ulong checkpoint)
     {
         Segment segment = this[slot];
+        _inWal.Remove(segment);
         if (segment is { LiveBytes: 0, Pins: 0 } && segment.DeadSinceCheckpoint == checkpoint)
         {
             Free(segment);
             return;
         }
 
-        segment.WriteOffset = segmentBytes;
         Seal(segment);
     }
 
@@ -420,7 +452,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     private void Seal(Segment segment)
     {
         segment.State = SegmentState.Sealed;
-        _deadSinceCheckpoint += segment.LiveBytes == 0 ? 1 : 0;
+        _ = segment.LiveBytes == 0 ? _empty.Add(segment) : _empty.Remove(segment);
     }
 
     /// <summary>
@@ -442,6 +474,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     private void MarkUnallocated(Segment segment)
     {
         segment.State = SegmentState.Free;
+        _inWal.Remove(segment);
         _free.Remove(segment.Slot);
         _unallocated.Add(segment.Slot);
     }
@@ -454,6 +487,15 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         return segment;
     }
 
+    /// <summary>The number of free slots that only the cleaner may use.</summary>
+    private int CleanerSlots => Math.Min(SlotsForCleaning, 2);
+
+    /// <summary>With fewer free slots than this, some writers get none.</summary>
+    private int ReservedSlots => CleanerSlots + SlotsWithheldFromWal + 1;
+
+    /// <summary>The more slots are kept free, the fuller the others are, and the more cleaning costs.</summary>
+    private int HeadroomSlots => Math.Clamp(_slotsAvailable / 12, 1, MaxHeadroomSlots);
+
     private int AllocatedSlots => _segments.Count - _unallocated.Count;
 
     private int NextNewSlot => _unallocated.Count > 0 ? _unallocated.Min : _segments.Count;
@@ -465,8 +507,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         RefreshAvailableSlots();
         int reserved = stream switch
         {
-            AppendStream.Bulk => SlotsForCleaning + SlotsForDestaging,
-            AppendStream.Destage => SlotsForCleaning,
+            AppendStream.Bulk => CleanerSlots + SlotsForDestaging,
+            AppendStream.Destage => CleanerSlots,
             _ => 0,
         };
         if (FreeSlots <= reserved)

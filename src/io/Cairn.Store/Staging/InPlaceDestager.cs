@@ -1,4 +1,3 @@
-using Cairn.Store.Catalog;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
 
@@ -28,11 +27,10 @@ internal sealed class InPlaceDestager(EngineContext engine)
                 return;
             }
 
-            if (blob is { ExtentRefs: 1, Location: not null, Onode: { IsCached: true } onode }
-                && onode.FirstChunk.Extents is [{ IsStaged: true } only]
+            if (blob is { ExtentRefs: 1, Location: not null, Chunk: { IsCached: true, Id.Number: 0, Extents: [{ IsStaged: true } only] } }
                 && only.Write == blob.Id)
             {
-                DestageInPlace(onode, onode.FirstChunk, 0, blob);
+                DestageInPlace(blob.Chunk, 0, blob);
             }
 
             if (blob.ExtentRefs == 0)
@@ -47,7 +45,7 @@ internal sealed class InPlaceDestager(EngineContext engine)
     }
 
     /// <param name="at">The index of the chunk's extent that refers to this data.</param>
-    public void DestageInPlace(Onode onode, Chunk chunk, int at, StagedBlob blob)
+    public void DestageInPlace(Chunk chunk, int at, StagedBlob blob)
     {
         Extent staged = chunk.Extents[at];
         Extent stored = blob.ToStoredExtent(staged.Offset - staged.Position).Slice(staged.Offset, staged.End);
@@ -57,6 +55,6 @@ internal sealed class InPlaceDestager(EngineContext engine)
             engine.Cache.AddWrittenExtent(stored, engine.Segments[stored.Slot].Generation, units);
         }
 
-        engine.Catalog.ReplaceExtent(onode, chunk, at, stored);
+        engine.Catalog.PutExtent(chunk, stored);
     }
 }

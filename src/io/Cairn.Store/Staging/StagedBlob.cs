@@ -1,5 +1,4 @@
 using Cairn.Common;
-using Cairn.Store.Catalog;
 using Cairn.Store.Devices;
 using Cairn.Store.Extents;
 
@@ -12,8 +11,8 @@ namespace Cairn.Store.Staging;
 internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
 {
     private readonly byte[] _data = GC.AllocateUninitializedArray<byte>(capacity);
-    private (ulong Uid, uint Chunk) _chunk;
-    private List<(ulong Uid, uint Chunk)>? _extraChunks;
+    private ChunkId _chunk;
+    private List<ChunkId>? _extraChunks;
     private int _refCount;
 
     private const long NoLocation = -1;
@@ -57,8 +56,8 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
     /// <summary>Whether the data should be cached once it is destaged.</summary>
     public bool ShouldCache { get; set; }
 
-    /// <summary>The onode of the object that was written.</summary>
-    public Onode? Onode { get; set; }
+    /// <summary>The chunk that was written, or the last of them.</summary>
+    public Chunk? Chunk { get; set; }
 
     /// <summary>The write that was staged after this one.</summary>
     public StagedBlob? Newer { get; set; }
@@ -84,18 +83,18 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
         _refCount = 1;
     }
 
-    public (ulong Uid, uint Chunk) GetChunk(int index) => index == 0 ? _chunk : _extraChunks![index - 1];
+    public ChunkId GetChunk(int index) => index == 0 ? _chunk : _extraChunks![index - 1];
 
-    public void AddChunk(ulong uid, uint chunk)
+    public void AddChunk(ChunkId chunk)
     {
         if (ChunkCount == 0)
         {
-            _chunk = (uid, chunk);
+            _chunk = chunk;
             ChunkCount = 1;
         }
-        else if (_chunk != (uid, chunk) && _extraChunks?.Contains((uid, chunk)) != true)
+        else if (_chunk != chunk && _extraChunks?.Contains(chunk) != true)
         {
-            (_extraChunks ??= []).Add((uid, chunk));
+            (_extraChunks ??= []).Add(chunk);
             ChunkCount++;
         }
     }
@@ -128,7 +127,7 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
     {
         if (Interlocked.Decrement(ref _refCount) == 0)
         {
-            Onode = null;
+            Chunk = null;
             buffers.Return(this);
         }
     }

@@ -56,12 +56,16 @@ internal sealed class StagingTable
 
     public bool Contains(StagedWriteId id) => _byId.ContainsKey(id);
 
+    /// <summary>Lists the chunks that may refer to staged data.</summary>
+    public List<ChunkId> ListChunks() =>
+        [.. _byId.Values.Where(static b => b.ExtentRefs > 0).SelectMany(static b => Enumerable.Range(0, b.ChunkCount).Select(b.GetChunk))];
+
     /// <summary>Records a new extent in a chunk that refers to this data.</summary>
-    public void AddReference(StagedWriteId id, ulong uid, uint chunk)
+    public void AddReference(StagedWriteId id, ChunkId chunk)
     {
         StagedBlob blob = Get(id);
         blob.ExtentRefs++;
-        blob.AddChunk(uid, chunk);
+        blob.AddChunk(chunk);
     }
 
     /// <summary>Records the removal of an extent that referred to this data.</summary>

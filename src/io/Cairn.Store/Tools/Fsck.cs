@@ -5,6 +5,7 @@ using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
 using Cairn.Store.Index;
+using Cairn.Store.Maintenance;
 using Cairn.Store.Reading;
 using Cairn.Store.Segments;
 using Cairn.Store.Wal;
@@ -19,6 +20,7 @@ internal sealed class Fsck(EngineContext engine)
     private readonly Dictionary<int, long> _live = [];
     private readonly DiskReader _disk = new(engine.Buffers);
     private long _objects;
+    private long _dataBytes;
     private long _verified;
 
     public static FsckReport Run(IBlockStorage storage, StoreOptions options)
@@ -44,42 +46,61 @@ internal sealed class Fsck(EngineContext engine)
 
     private FsckReport Run()
     {
-        int collections = 0;
-        foreach (Collection collection in engine.Catalog.Collections)
+        Collection[] collections = [.. engine.Catalog.Collections.All];
+        try
         {
-            collections++;
-            Check(collection, collection.Objects);
-            Check(collection, collection.Clones);
-            CheckLog(collection);
+            CheckTables();
+            foreach (Collection collection in collections)
+            {
+                CheckObjects(collection, isRemoved: false);
+                CheckLog(collection);
+            }
+
+            // Objects that are waiting to be deleted still count.
+            byte[] from = [(byte)RecordKind.Garbage];
+            GarbageCollector.List(engine.Index.ScanBlocking, ref from, int.MaxValue).FindAll(static g => g.Kind == GarbageKind.Objects)
+                .ForEach(garbage => CheckObjects(garbage.ToCollection(), isRemoved: true));
+            CheckSpaceAccounting();
+        }
+        catch (Exception e) when (e is StoreFailedException or FormatException)
+        {
+            _errors.Add(e.Message);
         }
 
-        CheckSpaceAccounting();
         CheckFiles();
-        return new FsckReport(_errors, _notes, collections, _objects, engine.Catalog.DataBytes, _verified);
+        return new FsckReport(_errors, _notes, collections.Length, _objects, engine.Catalog.DataBytes, _verified);
     }
 
-    private void Check(Collection collection, SortKeyList list)
+    /// <summary>Verifies every block of the index, including those whose records have been replaced.</summary>
+    private void CheckTables()
     {
-        ObjectSortKey? before = null;
-        foreach (ObjectSortKey key in list.EnumerateAll().ToList())
+        const int ReadaheadPages = 64;
+        using PageSet pages = new(engine.TableFiles, engine.Buffers) { IsBlocking = true, IsDirect = true };
+        foreach (IndexTable table in engine.Manifest.Tables)
         {
-            _objects++;
-            if (before is { } b && b.CompareTo(key) >= 0)
+            for (int page = 0; page < table.Pages && pages.TryGet(table, page, ReadaheadPages, out ReadOnlySpan<byte> payload);)
             {
-                _errors.Add($"pg {collection.Pg}: onodes {b.Uid} and {key.Uid} are out of order");
+                page += BlockFrame.GetPageCount(payload.Length);
             }
+        }
+    }
 
-            before = key;
-            try
+    private void CheckObjects(Collection collection, bool isRemoved)
+    {
+        const int Batch = 1024;
+        KeyspaceLister lister = new(engine.Catalog, engine.Index.ScanBlocking, collection.Pg.Pool, collection.Keyspaces.List());
+        long cloneBytes = 0;
+        foreach (Func<ObjectId?, List<ObjectId>> list in lister.GetCloneAndHeadListings(Batch))
+        {
+            for (List<ObjectId> batch = list(null); batch.Count > 0; batch = list(batch[^1]))
             {
-                Check(collection, key);
+                cloneBytes += batch.Sum(id => Check(collection, id, isRemoved));
             }
-            catch (Exception e) when (e is StoreFailedException or FormatException or Cairn.Common.InvariantException)
-            {
-                _errors.Add($"pg {collection.Pg}, onode {key.Uid}: {e.Message}");
-            }
+        }
 
-            engine.Catalog.TrimCache();
+        if (cloneBytes != (collection.CloneBytes ?? cloneBytes))
+        {
+            _errors.Add($"pg {collection.Pg} is recorded as having {collection.CloneBytes} bytes in clones, but actually has {cloneBytes}");
         }
     }
 
@@ -95,25 +116,38 @@ internal sealed class Fsck(EngineContext engine)
         }
     }
 
-    private void Check(Collection collection, ObjectSortKey key)
+    /// <returns>The bytes that the object owns if it is a clone; otherwise 0.</returns>
+    private long Check(Collection collection, ObjectId id, bool isRemoved)
     {
-        Onode onode = engine.Catalog.GetByUid(key.Uid);
-        string name = $"{onode.Id} in pg {collection.Pg}";
-        if (ObjectSortKey.From(onode) != key || !ReferenceEquals(onode.Collection, collection))
+        string name = $"{id} in {(isRemoved ? "a removed PG" : $"pg {collection.Pg}")}";
+        _objects++;
+        try
         {
-            _errors.Add($"{name} is listed under the wrong sort key or collection");
-        }
+            Onode onode = engine.Catalog.Find(collection, id) ?? throw new StoreFailedException("it is listed, but has no onode");
+            if (id.Hash != new ObjectId(id.Pool, id.Namespace, id.Name).Hash)
+            {
+                _errors.Add($"{name} has an incorrect hash");
+            }
 
-        if (onode.Id.Hash != new ObjectId(onode.Id.Pool, onode.Id.Namespace, onode.Id.Name).Hash)
-        {
-            _errors.Add($"{name} has an incorrect hash");
-        }
+            if (!isRemoved)
+            {
+                CheckCloneChain(onode, name);
+            }
 
-        CheckCloneChain(onode, name);
-        Check(onode, 0, onode.FirstChunk, name);
-        foreach (uint number in onode.ExtraChunks.EnumerateAll())
+            long bytes = onode.EnumerateChunks().Sum(number => Check(onode, engine.Catalog.FindChunk(onode, number)!, name));
+            _dataBytes += bytes;
+            return onode.OwnedBytes == (onode.IsClone ? bytes : 0)
+                ? onode.OwnedBytes
+                : throw new StoreFailedException($"it is recorded as owning {onode.OwnedBytes} bytes of clone data, but has {bytes}");
+        }
+        catch (Exception e) when (e is StoreFailedException or FormatException or Cairn.Common.InvariantException)
         {
-            Check(onode, number, engine.Catalog.FindChunk(onode, number)!, name);
+            _errors.Add($"{name}: {e.Message}");
+            return 0;
+        }
+        finally
+        {
+            engine.Catalog.TrimCache();
         }
     }
 
@@ -134,9 +168,10 @@ internal sealed class Fsck(EngineContext engine)
         }
     }
 
-    private void Check(Onode onode, uint number, Chunk chunk, string name)
+    /// <returns>The size of the chunk's data.</returns>
+    private long Check(Onode onode, Chunk chunk, string name)
     {
-        int end = 0;
+        (int end, uint number) = (0, chunk.Id.Number);
         ulong start = (ulong)number * ExtentLayout.ChunkBytes;
         foreach (ref readonly Extent extent in chunk.Extents)
         {
@@ -159,6 +194,8 @@ internal sealed class Fsck(EngineContext engine)
                 VerifyExtent(extent, name);
             }
         }
+
+        return chunk.DataBytes;
     }
 
     private void VerifyExtent(Extent extent, string name)
@@ -190,7 +227,28 @@ internal sealed class Fsck(EngineContext engine)
             {
                 _errors.Add($"segment {segment.Slot} is recorded as having {segment.LiveBytes} live bytes, but actually has {counted}");
             }
+            else if (counted > 0 && SumBytesOfOwners(segment) is var owned && owned != counted)
+            {
+                _errors.Add($"segment {segment.Slot} has {counted} live bytes, but its owner records account for {owned}");
+            }
         }
+
+        if ((_objects, _dataBytes) != (engine.Catalog.ObjectCount, engine.Catalog.DataBytes))
+        {
+            _errors.Add($"the store is recorded as having {engine.Catalog.ObjectCount} objects with {engine.Catalog.DataBytes} bytes, "
+                + $"but actually has {_objects} with {_dataBytes}");
+        }
+    }
+
+    private long SumBytesOfOwners(Segment segment)
+    {
+        List<ChunkId> owners = [];
+        engine.Catalog.SegmentRecords.ReadOwners(segment, 0, int.MaxValue, owners);
+        return owners.Distinct().Sum(id =>
+        {
+            engine.Catalog.TrimCache();
+            return (engine.Catalog.FindChunk(id)?.Extents.ToArray() ?? []).Sum(e => e.IsStored && e.Slot == segment.Slot ? e.Length : 0L);
+        });
     }
 
     private void CheckFiles()
@@ -212,12 +270,5 @@ internal sealed class Fsck(EngineContext engine)
         _notes.Add($"{unused} segment file(s) contain no live data and will be reused");
         _notes.Add($"{WalFormat.List(engine.Storage).Count} WAL file(s), {engine.Manifest.Runs.Count} index run(s) totaling "
             + $"{engine.Manifest.RunBytes} bytes, {engine.Staging.Count} small write(s) not yet flushed to segments");
-        foreach (IndexRun run in engine.Manifest.Runs)
-        {
-            if (!engine.Storage.Exists(IndexRunFormat.GetFileName(run.Id)))
-            {
-                _errors.Add($"{IndexRunFormat.GetFileName(run.Id)} is missing");
-            }
-        }
     }
 }

@@ -5,6 +5,7 @@ using Cairn.Objects.Transactions;
 using Cairn.Store.Catalog;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
+using Cairn.Store.Reading;
 
 namespace Cairn.Store.Tools;
 
@@ -34,15 +35,14 @@ internal static class StoreDump
 
         json.WriteEndObject();
         json.WriteStartObject("omap");
-        foreach ((string key, byte[] value) in engine.Catalog.GetOmapRange(onode, null, int.MaxValue))
+        foreach ((string key, byte[] value) in new StoreView(engine).GetOmapRange(pg, id, null, int.MaxValue))
         {
             json.WriteBase64String(key, value);
         }
 
         json.WriteEndObject();
         json.WriteStartArray("extents");
-        WriteExtents(0, onode.FirstChunk, json);
-        foreach (uint number in onode.ExtraChunks.EnumerateAll())
+        foreach (uint number in onode.EnumerateChunks())
         {
             WriteExtents(number, engine.Catalog.FindChunk(onode, number)!, json);
         }

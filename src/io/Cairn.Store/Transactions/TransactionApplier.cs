@@ -4,6 +4,7 @@ using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Store.Catalog;
 using Cairn.Store.Extents;
+using Cairn.Store.Index;
 
 namespace Cairn.Store.Transactions;
 
@@ -11,8 +12,13 @@ namespace Cairn.Store.Transactions;
 /// Applies a transaction to the catalog. Submission and WAL replay use the same code, so both produce the same state. Nothing here may fail
 /// for a reason that <see cref="TransactionValidator"/> can detect in advance. The caller holds the store's lock.
 /// </summary>
-internal sealed class TransactionApplier(StoreCatalog catalog)
+internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
 {
+    /// <summary>
+    /// How many times its own size a small overwrite allows defragmentation to rewrite. This bounds the additional wear of an SSD.
+    /// </summary>
+    private const int DefragmentationFactor = 32;
+
     /// <param name="placements">The location of the data of each non-empty write, in order.</param>
     public void Apply(PgId pg, StoreTransaction transaction, IReadOnlyList<WriteDataLocation> placements)
     {
@@ -22,7 +28,7 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
         {
             if (op is CreateCollection)
             {
-                found ??= catalog.CreateCollection(pg);
+                found ??= catalog.Collections.Create(pg);
                 continue;
             }
 
@@ -30,20 +36,20 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
             switch (op)
             {
                 case RemoveCollection:
-                    catalog.RemoveCollection(collection);
+                    catalog.Collections.Remove(collection);
                     found = null;
                     break;
                 case SplitCollection split:
                     Split(collection, split);
                     break;
                 case SetMeta set:
-                    catalog.SetMeta(collection, set.Key, set.Value.Span);
+                    catalog.Collections.SetMeta(collection, set.Key, set.Value.Span);
                     break;
                 case RemoveMeta remove:
-                    catalog.RemoveMeta(collection, remove.Key);
+                    catalog.Collections.RemoveMeta(collection, remove.Key);
                     break;
                 case RemoveMetaRange range:
-                    catalog.RemoveMetaRange(collection, range.From, range.To);
+                    catalog.Collections.RemoveMetaRange(collection, range.From, range.To);
                     break;
                 case SetLog set:
                     catalog.Log.Set(collection, set.Version, set.Value.Span);
@@ -106,7 +112,7 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
             case TouchObject:
                 return;
             case SetOmap set:
-                catalog.SetOmap(onode, set.Key, set.Value.Span);
+                catalog.Omap.Set(onode, set.Key, set.Value.Span);
                 return;
         }
 
@@ -156,10 +162,10 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
                 catalog.OnXattrsChanged(onode);
                 break;
             case RemoveOmap remove:
-                catalog.RemoveOmap(onode, remove.Key);
+                catalog.Omap.Remove(onode, remove.Key);
                 break;
             case ClearOmap:
-                catalog.ClearOmap(onode);
+                catalog.Omap.Release(onode);
                 break;
         }
     }
@@ -169,14 +175,16 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
         Onode onode = catalog.Find(collection, write.Object) ?? catalog.CreateOnode(collection, write.Object);
         if (placement.Staged is { } blob)
         {
-            blob.Onode = onode;
+            catalog.DefragmentationCredit += onode.Size > ExtentLayout.ChunkBytes && write.Offset < onode.Size
+                ? (long)DefragmentationFactor * blob.BlockBytes
+                : 0;
             int done = 0;
             while (done < blob.Length)
             {
                 ulong at = write.Offset + (ulong)done;
                 int inChunk = (int)(at % ExtentLayout.ChunkBytes);
                 int length = Math.Min(blob.Length - done, ExtentLayout.ChunkBytes - inChunk);
-                PutExtent(onode, (uint)(at / ExtentLayout.ChunkBytes), Extent.CreateStaged(inChunk, length, blob.Id, done));
+                blob.Chunk = PutExtent(onode, (uint)(at / ExtentLayout.ChunkBytes), Extent.CreateStaged(inChunk, length, blob.Id, done));
                 done += length;
             }
         }
@@ -197,14 +205,14 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
         }
     }
 
-    private void PutExtent(Onode onode, uint chunk, in Extent extent)
+    private Chunk PutExtent(Onode onode, uint chunk, in Extent extent)
     {
         if (onode.OlderSnapshot != 0)
         {
             catalog.Clones.PreserveRangeForClone(onode, chunk, extent.Offset, extent.End, isWritten: true);
         }
 
-        catalog.PutExtent(onode, chunk, extent);
+        return catalog.PutExtent(onode, chunk, extent);
     }
 
     private void PunchHole(Onode onode, ulong from, ulong to)
@@ -216,14 +224,9 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
 
         uint first = (uint)(from / ExtentLayout.ChunkBytes);
         uint last = (uint)((to - 1) / ExtentLayout.ChunkBytes);
-        foreach (uint number in onode.ExtraChunks.EnumerateRange(first, last).ToList())
+        foreach (uint number in onode.EnumerateChunks(first, last).ToList())
         {
             PunchHoleInChunk(onode, number, from, to);
-        }
-
-        if (first == 0)
-        {
-            PunchHoleInChunk(onode, 0, from, to);
         }
     }
 
@@ -254,8 +257,7 @@ internal sealed class TransactionApplier(StoreCatalog catalog)
 
     private void Split(Collection parent, SplitCollection split)
     {
-        Collection child = catalog.Find(split.Child) ?? catalog.CreateCollection(split.Child);
-        uint mask = ObjectHash.GetPgNumMask(split.PgNum);
-        catalog.MoveObjects(parent, child, id => ObjectHash.StableMod(id.Hash, split.PgNum, mask) == split.Child.Seed);
+        Collection child = catalog.Find(split.Child) ?? catalog.Collections.Create(split.Child);
+        new CollectionSplitter(catalog, index).Split(parent, child, split.PgNum);
     }
 }

@@ -25,6 +25,9 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
     /// </summary>
     private const int MaxHeaderBytes = 64 << 20;
 
+    /// <summary>The size of the record of a chunk that has been overwritten in 4 KiB pieces.</summary>
+    private const int ChunkRecordBytes = 600;
+
     private readonly InPlaceDestager _inPlaceDestager = new(engine);
     private readonly TransactionPreparer _preparer = new(engine.Options, commits.MaxRecordBytes, engine.Buffers, engine.StagedBlobPool);
 
@@ -44,6 +47,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             {
                 try
                 {
+                    Prefetch(transaction, pending);
                     WaitForAdmission(transaction, pending);
                     isAdmitted = true;
                     Apply(transaction, pending);
@@ -67,6 +71,9 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             }
         }
     }
+
+    private void Prefetch(StoreTransaction transaction, PendingTransaction pending) => engine.IndexReader.Query(
+        (engine.Catalog, pending.Pg, transaction), static s => TransactionPrefetcher.Prefetch(s.Catalog, s.Pg, s.transaction));
 
     /// <summary>Waits until the transaction can be admitted, and allocates space for its bulk data.</summary>
     private void WaitForAdmission(StoreTransaction transaction, PendingTransaction pending)
@@ -104,6 +111,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             {
                 Monitor.Wait(engine.StoreLock);
             }
+
+            Prefetch(transaction, pending);
         }
     }
 
@@ -117,7 +126,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             || commits.InFlight > 0 && commits.InFlightBytes + pending.BulkBytes > engine.Options.MaxInFlightBytes
             || pending.StagedBytes > 0 && engine.Staging.Count > 0
                 && engine.Staging.MemoryBytes + pending.StagedBytes > engine.MaxStagedBytes
-            || commits.WalBytes > 2 * engine.MaxWalBytes;
+            || commits.WalBytes > 2 * engine.MaxWalBytes
+            || engine.AreChangesAtLimit || engine.MergePacer.IsBlocking || (transaction.DataBytes > 0 && engine.CleanerPacer.IsBlocking);
         return !isThrottled && TryAllocateExtents(pending);
     }
 
@@ -173,16 +183,17 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
 
         if (TransactionValidator.NeedsSpace(transaction))
         {
-            if (AvailableBytes < transaction.DataBytes)
+            if (engine.Space.AvailableBytes < transaction.DataBytes)
             {
                 engine.Segments.RefreshAvailableSlots(); // Other processes may have freed space.
             }
 
-            if (AvailableBytes < transaction.DataBytes)
+            if (engine.Space.AvailableBytes < transaction.DataBytes)
             {
                 throw new StoreFullException(
-                    engine.IndexUsage >= 1 ? $"the DB device is full: the index uses {engine.Manifest.RunBytes} bytes"
-                    : $"the store is full: {UsedBytes} of {SpaceLimit} bytes are used, and the write needs {transaction.DataBytes} more");
+                    engine.Space.IndexUsage >= 1 ? $"the DB device is full: the index uses {engine.Manifest.RunBytes} bytes"
+                    : $"the store is full: {engine.Space.UsedBytes} of {engine.Space.TotalBytes} bytes are used, "
+                        + $"and the write needs {transaction.DataBytes} more");
             }
         }
     }
@@ -194,25 +205,11 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
     private bool IsWalOutOfSpace =>
         !engine.WalFileManager.IsNextReady && engine.Segments is { IsLowOnSpace: true, HasNoSlotForWal: true } && commits.IsWalFileHalfFull;
 
-    private long AvailableBytes => engine.IndexUsage >= 1 ? -1 : SpaceLimit - UsedBytes;
-
-    /// <summary>
-    /// The used portion of <see cref="SpaceLimit"/>. A store on two devices reports the usage of the fuller one, so that warnings are
-    /// raised and writes are rejected before a checkpoint runs out of space.
-    /// </summary>
-    public long UsedBytes => Math.Max(
-        engine.Segments.LiveBytes + engine.Staging.Bytes, engine.IndexUsage > 0 ? (long)(SpaceLimit * Math.Min(engine.IndexUsage, 1)) : 0);
-
-    /// <summary>The maximum amount of data that the store accepts.</summary>
-    public long SpaceLimit => Math.Max(
-        0,
-        (long)((engine.Segments.SlotCount - engine.Segments.SlotsForCleaning - engine.WalFileManager.SegmentsHeld - 3L)
-            * engine.Segments.SegmentBytes * (1 - engine.Options.ReserveRatio))
-        - (engine.MaxIndexBytes is null ? Math.Max(0, engine.Manifest.RunBytes - engine.Superblock.CapacityBytes / 32) : 0));
-
     private void Apply(StoreTransaction transaction, PendingTransaction pending)
     {
         pending.Sequence = ++engine.Sequence;
+        engine.CleanerPacer.Charge(transaction.DataBytes + pending.Header.WrittenCount);
+        engine.MergePacer.Charge(pending.Header.WrittenCount + (pending.Writes.Count * ChunkRecordBytes));
         for (int i = 0; i < pending.Writes.Count; i++)
         {
             if (pending.Writes[i].Staged is { } blob)

@@ -15,10 +15,16 @@ internal static class TransactionValidator
     /// <summary>This is far above <c>osd_max_object_size</c>, and only keeps offsets from overflowing.</summary>
     private const ulong MaxObjectBytes = 1UL << 40;
 
-    /// <summary>An onode and its xattrs must fit in one index record.</summary>
-    private const int MaxXattrBytes = IndexTable.MaxValueBytes - (256 << 10);
+    /// <summary>A record is read and written in one piece, under the lock if it is cached.</summary>
+    private const int MaxRecordBytes = (2 << 20) - 4096;
 
-    private const int MaxEntryBytes = IndexTable.MaxValueBytes - (64 << 10);
+    /// <summary>The limit for the length of names in a key, in UTF-16 code units, each of which takes up to three bytes.</summary>
+    private const int MaxNameLength = (IndexStore.MaxKeyBytes - 64) / 3;
+
+    /// <summary>An onode and its xattrs are one index record.</summary>
+    private const int MaxXattrBytes = MaxRecordBytes - (256 << 10);
+
+    private const int MaxEntryBytes = MaxRecordBytes - (64 << 10);
 
     /// <exception cref="ArgumentException">The transaction exceeds a limit of the store.</exception>
     /// <exception cref="InvariantException">
@@ -38,13 +44,7 @@ internal static class TransactionValidator
             }
 
             Invariant.Require(exists, $"cannot apply {op.GetType().Name}: the collection of pg {pg} does not exist");
-            if (op is PerObjectStoreOp objectOp)
-            {
-                Invariant.Require(objectOp.Object.Pool == pg.Pool, $"{objectOp.Object} does not belong to the pool of pg {pg}");
-                Invariant.Require(objectOp.Object.Snapshot == ObjectId.Head || op is RemoveObject,
-                    $"{objectOp.Object} is a snapshot clone and cannot be modified");
-            }
-
+            ValidateNames(pg, op);
             switch (op)
             {
                 case RemoveObject or ClearXattrs:
@@ -113,5 +113,18 @@ internal static class TransactionValidator
         {
             throw new ArgumentException(message.ToStringAndClear());
         }
+    }
+
+    private static void ValidateNames(PgId pg, StoreOp op)
+    {
+        int length = (op as SetOmap)?.Key.Length ?? (op as RemoveOmap)?.Key.Length ?? (op as SetMeta)?.Key.Length ?? 0;
+        if (op is PerObjectStoreOp { Object: var id })
+        {
+            Invariant.Require(id.Pool == pg.Pool, $"{id} does not belong to the pool of pg {pg}");
+            Invariant.Require(id.Snapshot == ObjectId.Head || op is RemoveObject, $"{id} is a snapshot clone and cannot be modified");
+            length = Math.Max(length, id.Namespace.Length + id.Name.Length);
+        }
+
+        RequireArgument(length <= MaxNameLength, $"a name of {length} characters exceeds the limit of {MaxNameLength}");
     }
 }

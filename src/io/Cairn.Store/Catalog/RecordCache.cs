@@ -1,0 +1,177 @@
+using System.Buffers;
+using System.Numerics;
+using Cairn.Common;
+using Cairn.Objects;
+using Cairn.Objects.Binary;
+using Cairn.Store.Extents;
+using Cairn.Store.Index;
+
+namespace Cairn.Store.Catalog;
+
+/// <summary>
+/// A bounded write-back cache of decoded onodes and chunks, with CLOCK eviction. A dirty record is written to the index only when it is
+/// evicted or a checkpoint needs it, so an object that is overwritten a thousand times is encoded once. Guarded by the store's lock.
+/// </summary>
+/// <remarks>
+/// A checkpoint is consistent as of one transaction. Records that are dirty at that point are frozen, and are written before they change
+/// again.
+/// </remarks>
+/// <param name="maxWeight">The capacity, in small records.</param>
+internal sealed class RecordCache(IndexStore index, int maxWeight)
+{
+    private const int MaxChains = 1 << 20;
+
+    private readonly Queue<CachedRecord> _clock = [];
+    private readonly Dictionary<ChunkId, Chunk> _chunks = [];
+
+    /// <summary>The hash chains of onodes. The length is a power of two.</summary>
+    private readonly Onode?[] _chains = new Onode?[BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(maxWeight / 2, 1, MaxChains))];
+
+    private readonly RecordKey _key = new();
+    private readonly ArrayBufferWriter<byte> _encoded = new(4096);
+    private DirtyRecordList _dirty = new();
+    private DirtyRecordList _frozen = new();
+    private int _extraWeight;
+
+    /// <summary>The number of records that have changed since the last checkpoint began, and have not been written.</summary>
+    public int DirtyCount => _dirty.Count;
+
+    /// <returns>Null if the onode is not cached. It may still be in the index.</returns>
+    public Onode? Find(ulong keyspace, ObjectId id)
+    {
+        Onode? onode = GetChain(id);
+        while (onode is not null && !(onode.Keyspace == keyspace && onode.Id.Equals(id)))
+        {
+            onode = onode.NextInChain;
+        }
+
+        return onode;
+    }
+
+    /// <returns>Null if the chunk is not cached. It may still be in the index.</returns>
+    public Chunk? Find(ChunkId id) => _chunks.GetValueOrDefault(id);
+
+    public void Add(CachedRecord record)
+    {
+        if (record is Onode onode)
+        {
+            ref Onode? chain = ref GetChain(onode.Id);
+            (onode.NextInChain, chain) = (chain, onode);
+        }
+        else
+        {
+            _chunks.Add(((Chunk)record).Id, (Chunk)record);
+        }
+
+        _clock.Enqueue(record);
+        record.IsCached = true;
+        UpdateWeight(record);
+    }
+
+    /// <summary>Updates the weight of a record after it has grown or shrunk.</summary>
+    public void UpdateWeight(CachedRecord record)
+    {
+        // Cap the weight, so that a large record does not evict itself. It would be written to the index and read back on every use.
+        int weight = record.IsCached ? Math.Min(record.ExtraWeight, maxWeight / 32) : 0;
+        _extraWeight += weight - record.CountedWeight;
+        record.CountedWeight = weight;
+    }
+
+    /// <summary>Marks a record dirty. Must be called before it changes.</summary>
+    public void MarkDirty(CachedRecord record)
+    {
+        if (ReferenceEquals(record.DirtyList, _frozen))
+        {
+            Write(record);
+        }
+
+        if (record.DirtyList is null)
+        {
+            _dirty.Add(record);
+        }
+    }
+
+    /// <summary>Removes a record from the cache and from the index. It must have been marked dirty.</summary>
+    public void Delete(CachedRecord record)
+    {
+        _dirty.Remove(record);
+        Evict(record);
+        if (record.IsInIndex)
+        {
+            index.Delete(record.GetKey(_key));
+        }
+    }
+
+    /// <summary>Evicts records until the cache is within its limit. Must not be called while a transaction is being applied.</summary>
+    public void Trim()
+    {
+        // Removed records stay in the queue until the clock hand reaches them, so they count toward the bound too.
+        for (int steps = 2 * _clock.Count; _clock.Count + _extraWeight > maxWeight && steps > 0; steps--)
+        {
+            CachedRecord record = _clock.Dequeue();
+            if (record is { IsCached: true, IsReferenced: true })
+            {
+                record.IsReferenced = false;
+                _clock.Enqueue(record);
+            }
+            else if (record.IsCached)
+            {
+                Write(record);
+                Evict(record);
+            }
+        }
+    }
+
+    /// <summary>Freezes the dirty records at the start of a checkpoint.</summary>
+    public void Freeze()
+    {
+        Invariant.Require(_frozen.First is null);
+        (_dirty, _frozen) = (_frozen, _dirty);
+    }
+
+    /// <summary>Writes up to <paramref name="max"/> frozen records. Returns false if none remain.</summary>
+    public bool FlushFrozen(int max)
+    {
+        for (; max > 0 && _frozen.First is { } record; max--)
+        {
+            Write(record);
+        }
+
+        return _frozen.First is not null;
+    }
+
+    private void Write(CachedRecord record)
+    {
+        if (record.DirtyList is { } list)
+        {
+            _encoded.ResetWrittenCount();
+            record.Encode(new ByteWriter(_encoded));
+            index.Put(record.GetKey(_key), _encoded.WrittenSpan, isNew: !record.IsInIndex, isFrozen: ReferenceEquals(list, _frozen));
+            record.IsInIndex = true;
+            list.Remove(record);
+        }
+    }
+
+    private void Evict(CachedRecord record)
+    {
+        record.IsCached = false;
+        UpdateWeight(record);
+        if (record is not Onode onode)
+        {
+            _chunks.Remove(((Chunk)record).Id);
+            return;
+        }
+
+        ref Onode? link = ref GetChain(onode.Id);
+        while (!ReferenceEquals(link, onode))
+        {
+            link = ref link!.NextInChain;
+        }
+
+        (link, onode.NextInChain) = (onode.NextInChain, null);
+    }
+
+    // A PG's objects share the low bits of their hashes, so all bits are mixed in. Each clone of an object hashes separately.
+    private ref Onode? GetChain(ObjectId id) =>
+        ref _chains[((id.Hash ^ unchecked((uint)id.Snapshot * 0x85EBCA6B)) * 0x9E3779B9u) >> 8 & (uint)(_chains.Length - 1)];
+}

@@ -1,0 +1,150 @@
+using Cairn.Store.Engine;
+
+namespace Cairn.Store.Index;
+
+/// <summary>
+/// Keeps disk reads out of the store's lock. A query is first run as a probe, in which the index only notes the pages that it lacks. These
+/// are read without the lock, and the query is repeated. A query must therefore change nothing but caches, and must tolerate records that
+/// seem to be missing while <see cref="IndexStore.HasMissed"/>.
+/// </summary>
+internal sealed class IndexReader(EngineContext engine)
+{
+    /// <summary>A query on a long chain of uncached clones finds one more with each attempt. It finally reads them itself.</summary>
+    private const int MaxAttempts = 64;
+
+    /// <summary>If fewer than one probe in this many misses, prefetching costs more than waiting for the disk.</summary>
+    private const int RecentProbes = 2048;
+
+    /// <summary>The page set of the last query that needed no page. Guarded by the store's lock.</summary>
+    private PageSet? _spare;
+
+    /// <summary>The number of probes until the last miss no longer counts as recent.</summary>
+    private int _recency;
+
+    public bool HasMissedRecently => _recency > 0;
+
+    /// <summary>The number of reads that probes have caused. Guarded by the store's lock.</summary>
+    public long Reads { get; private set; }
+
+    /// <summary>Runs a query. The caller holds the lock, which is released while the disk is read.</summary>
+    public TResult Query<TState, TResult>(TState state, Func<TState, TResult> query)
+    {
+        PageSet? pages = null;
+        for (int attempt = 1; ; attempt++)
+        {
+            TResult result = Probe(ref pages, attempt > MaxAttempts, state, query);
+            if (pages is null)
+            {
+                return result;
+            }
+
+            engine.StoreLock.RunUnlocked(pages.ReadMissing);
+        }
+    }
+
+    /// <summary>Loads what a query needs into the caches, without blocking. The caller does not hold the lock.</summary>
+    /// <returns>Null if everything is cached. The task never fails: the operation that follows reports any error.</returns>
+    public Task? Prefetch<TState>(TState state, Func<TState, bool> query)
+    {
+        PageSet? pages = null;
+        return TryProbe(ref pages, state, query) ? null : PrefetchMissing(pages!, state, query);
+    }
+
+    /// <summary>Completes a scan. The caller does not hold the lock, which is released between the steps.</summary>
+    public void Scan(IndexScan scan)
+    {
+        PageSet? pages = null;
+        while (true)
+        {
+            using (engine.StoreLock.Enter())
+            {
+                Probe(ref pages, isBlocking: false, scan, keepsPages: true, query: s =>
+                {
+                    engine.Index.Step(s);
+                    return true;
+                });
+            }
+
+            if (scan.IsDone)
+            {
+                pages!.Dispose();
+                return;
+            }
+
+            pages!.ReadMissing();
+            engine.StoreLock.YieldToWaiters();
+        }
+    }
+
+    private Task PrefetchMissing<TState>(PageSet first, TState state, Func<TState, bool> query)
+    {
+        TaskCompletionSource loaded = new();
+        (PageSet? pages, int attempts) = (first, 0);
+        void OnRead()
+        {
+            if (!TryProbe(ref pages, state, query) && ++attempts < MaxAttempts)
+            {
+                pages!.ReadMissing(OnRead);
+                return;
+            }
+
+            pages?.Dispose();
+            loaded.SetResult();
+        }
+
+        first.ReadMissing(OnRead);
+        return loaded.Task;
+    }
+
+    /// <returns>False if pages are missing.</returns>
+    private bool TryProbe<TState>(ref PageSet? pages, TState state, Func<TState, bool> query)
+    {
+        using (engine.StoreLock.Enter())
+        {
+            try
+            {
+                Probe(ref pages, isBlocking: false, state, query);
+                engine.Catalog.TrimCache();
+                return pages is null;
+            }
+            catch (StoreFailedException)
+            {
+                return true;
+            }
+        }
+    }
+
+    /// <param name="pages">The pages read so far, or null. It is null afterwards if none is missing, unless they are kept.</param>
+    private TResult Probe<TState, TResult>(
+        ref PageSet? pages, bool isBlocking, TState state, Func<TState, TResult> query, bool keepsPages = false)
+    {
+        engine.ThrowIfFailed();
+        IndexStore index = engine.Index.IsDisposed ? throw new StoreFailedException("the store is closed") : engine.Index;
+        PageSet probe = pages ?? _spare ?? new PageSet(engine.TableFiles, engine.Buffers);
+        (long reads, _spare) = (probe.Reads, pages is null ? null : _spare);
+        (index.Probe, probe.IsBlocking) = (probe, isBlocking);
+        try
+        {
+            return query(state);
+        }
+        catch (StoreFailedException e)
+        {
+            throw engine.Fail(e);
+        }
+        finally
+        {
+            index.Probe = null;
+            Reads += probe.Reads - reads;
+            _recency = probe.HasMissing && !keepsPages ? RecentProbes : Math.Max(_recency - 1, 0);
+            pages = probe.HasMissing || keepsPages ? probe : null;
+            if (pages is null)
+            {
+                _spare = probe;
+                if (!probe.IsEmpty)
+                {
+                    probe.Dispose();
+                }
+            }
+        }
+    }
+}

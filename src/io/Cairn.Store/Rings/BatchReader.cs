@@ -1,0 +1,90 @@
+using System.Collections.Concurrent;
+using Cairn.Store.Devices;
+using Microsoft.Win32.SafeHandles;
+
+namespace Cairn.Store.Rings;
+
+/// <summary>One read of whole blocks.</summary>
+internal readonly record struct BlockRead(IBlockFile File, long Offset, IoBuffer Buffer)
+{
+    /// <returns>Null if a ring would need more than one operation.</returns>
+    public FileLocation? Locate() => File.FindPhysicalLocation(Offset, Buffer.Length, forWrite: false);
+}
+
+/// <summary>
+/// Sends many reads to the disk together and waits for them, on any thread. One at a time, an SSD delivers a tenth of its rate.
+/// </summary>
+internal static unsafe class BatchReader
+{
+    private const int Entries = 128;
+
+    private static readonly ConcurrentStack<IoUring> Idle = [];
+    private static volatile bool IsUnsupported;
+
+    /// <returns>For each read, whether it is complete. The caller performs the others itself, which also diagnoses any error.</returns>
+    public static bool[] TryRead(ReadOnlySpan<BlockRead> reads, bool usesPageCache)
+    {
+        bool[] isRead = new bool[reads.Length];
+        IoUring? ring = null;
+        List<SafeFileHandle> held = [];
+        for (int i = 0; i < reads.Length; i++)
+        {
+            if (reads[i].Locate() is { File: PosixBlockFile file } location && (ring ??= Rent()) is not null
+                && TryHold(file, usesPageCache) is { } handle)
+            {
+                held.Add(handle);
+                ring!.Prepare(new IoUring.SubmissionEntry
+                {
+                    Operation = IoUring.Read, File = (int)handle.DangerousGetHandle(), Offset = location.Offset,
+                    Address = reads[i].Buffer.Start, Length = reads[i].Buffer.Length, Tag = i,
+                });
+            }
+
+            if (held.Count == Entries || (held.Count > 0 && i == reads.Length - 1))
+            {
+                ring!.SubmitAndWait(held.Count);
+                while (ring.TryReap(out IoUring.CompletionEntry done))
+                {
+                    isRead[done.Tag] = done.Result == reads[(int)done.Tag].Buffer.Length;
+                }
+
+                held.ForEach(static h => h.DangerousRelease());
+                held.Clear();
+            }
+        }
+
+        if (ring is not null)
+        {
+            Idle.Push(ring);
+        }
+
+        return isRead;
+    }
+
+    private static IoUring? Rent()
+    {
+        try
+        {
+            return Idle.TryPop(out IoUring? ring) || IsUnsupported || !DiskRing.IsIoUringAllowed ? ring : IoUring.Create(Entries);
+        }
+        catch (IOException)
+        {
+            IsUnsupported = true; // The OSD logs at startup that io_uring is unavailable.
+            return null;
+        }
+    }
+
+    private static SafeFileHandle? TryHold(PosixBlockFile file, bool usesPageCache)
+    {
+        try
+        {
+            (SafeFileHandle handle, bool isHeld) = (usesPageCache ? file.CachedHandle : file.Handle, false);
+            handle.DangerousAddRef(ref isHeld);
+            return handle;
+        }
+        catch (Exception e) when (e is IOException or ObjectDisposedException)
+        {
+            return null;
+        }
+    }
+}

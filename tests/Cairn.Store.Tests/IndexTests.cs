@@ -1,0 +1,172 @@
+using Cairn.Store.Catalog;
+using Cairn.Store.Devices;
+using Cairn.Store.Engine;
+using Cairn.Store.Index;
+using Cairn.Store.Maintenance;
+using Cairn.Store.Tests.Faults;
+
+namespace Cairn.Store.Tests;
+
+/// <summary>The index by itself, compared with a sorted dictionary.</summary>
+public sealed class IndexTests : IDisposable
+{
+    private static readonly StoreOptions Options = TemporaryStore.Small with { IndexMemoryBytes = 1 << 20, IndexTableBytes = 32 << 10 };
+
+    private readonly FaultStorage _storage = new();
+    private readonly SortedDictionary<byte[], byte[]> _model = new(Comparer<byte[]>.Create(static (a, b) => a.SequenceCompareTo(b)));
+    private EngineContext _engine;
+    private IndexRunCompactor _compactor;
+
+    public IndexTests()
+    {
+        ObjectStore.Create(_storage, TemporaryStore.Identity, Options);
+        _engine = StoreLoader.Load(_storage, Options);
+        _compactor = new IndexRunCompactor(_engine);
+    }
+
+    public void Dispose() => _engine.Dispose();
+
+    /// <summary>Merges are left unfinished, interrupted by newer ones, and resumed after restarts.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void Lookups_and_scans_match_the_model(int seed)
+    {
+        Random random = new(seed);
+        for (int round = 0; round < 60; round++)
+        {
+            for (int changes = random.Next(1, round % 10 == 0 ? 3000 : 300); changes > 0; changes--)
+            {
+                int length = random.Next(200) == 0 ? random.Next(200_000) : random.Next(80);
+                Change(PickKey(random), random.Next(3) == 0 ? null : [.. Enumerable.Repeat((byte)random.Next(256), 1 + length)]);
+            }
+
+            Compare(random);
+            WriteRun();
+            for (int steps = random.Next(8); steps > 0 && _compactor.RunStep(); steps--)
+            {
+                Compare(random);
+            }
+
+            if (random.Next(6) == 0)
+            {
+                Restart();
+            }
+        }
+
+        Assert.InRange(_engine.Manifest.Tables.Count(), 20, int.MaxValue);
+        Assert.Equal(_model, Scan([(byte)RecordKind.Omap], [byte.MaxValue], int.MaxValue));
+    }
+
+    [Fact]
+    public void Merging_reclaims_the_space_of_deleted_records()
+    {
+        Random random = new(1);
+        Assert.All(Enumerable.Range(0, 3000), _ => Change(PickKey(random), new byte[100]));
+        WriteRun();
+        Assert.All(_model.Keys.ToArray(), key => Change(key, null));
+        WriteRun();
+        Merge();
+
+        Assert.Empty(_engine.Manifest.Runs);
+        Assert.Equal([".keep"], _storage.List("index"));
+    }
+
+    /// <summary>A merge rewrites all runs, so it is the first operation to hit a full disk.</summary>
+    [Fact]
+    public void Runs_are_unchanged_while_the_disk_has_no_space_to_merge_them()
+    {
+        foreach (byte key in (byte[])[1, 2])
+        {
+            Change([(byte)RecordKind.Omap, key], [key]);
+            WriteRun();
+        }
+
+        (IReadOnlyList<IndexRun> runs, IReadOnlyList<string> files) = (_engine.Manifest.Runs, _storage.List("index"));
+        _storage.Fault = static (call, _) =>
+        {
+            if (call == DiskCall.Write)
+            {
+                throw new DiskFullException("injected");
+            }
+        };
+        Merge();
+        Assert.Equal(runs, _engine.Manifest.Runs);
+        Assert.Equal(files, _storage.List("index"));
+
+        _storage.Fault = null;
+        _engine.UpdateManifest(static old => old with { Checkpoint = old.Checkpoint + 1 });
+        Merge();
+        Assert.Single(_engine.Manifest.Runs);
+    }
+
+    /// <summary>Keys share prefixes of all lengths, and a few are so long that only two fit into a node.</summary>
+    private static byte[] PickKey(Random random)
+    {
+        int number = random.Next(5000);
+        return [(byte)RecordKind.Omap, (byte)(number % 7), .. new byte[number % 97 == 0 ? 5000 : number % 5], (byte)(number / 35)];
+    }
+
+    private void Change(byte[] key, byte[]? value)
+    {
+        if (value is null)
+        {
+            _model.Remove(key);
+            _engine.Index.Delete(key);
+            return;
+        }
+
+        _engine.Index.Put(key, value, isNew: !_model.ContainsKey(key));
+        _model[key] = value;
+    }
+
+    private void Compare(Random random)
+    {
+        for (int i = 0; i < 50; i++)
+        {
+            byte[] key = PickKey(random);
+            Assert.Equal(
+                _model.GetValueOrDefault(key),
+                _engine.IndexReader.Query(key, k => _engine.Index.TryGet(k, out ReadOnlySpan<byte> v, i % 2 == 0) ? v.ToArray() : null));
+        }
+
+        (byte[] from, byte[] to, int max) = (PickKey(random), PickKey(random), random.Next(1, 1500));
+        Assert.Equal(
+            _model.Where(e => e.Key.SequenceCompareTo(from) >= 0 && e.Key.SequenceCompareTo(to) < 0).Take(max).Select(Summarize),
+            Scan(from, to, max).Select(Summarize));
+
+        static (string, int, byte) Summarize(KeyValuePair<byte[], byte[]> e) => (Convert.ToHexString(e.Key), e.Value.Length, e.Value[^1]);
+    }
+
+    private List<KeyValuePair<byte[], byte[]>> Scan(byte[] from, byte[] to, int max)
+    {
+        List<KeyValuePair<byte[], byte[]>> found = [];
+        _engine.IndexReader.Scan(new IndexScan(from, to, (key, value) =>
+        {
+            found.Add(new(key.ToArray(), value.ToArray()));
+            return found.Count < max;
+        }));
+        return found;
+    }
+
+    private void WriteRun()
+    {
+        _engine.Index.Freeze();
+        _engine.WriteFrozenRun();
+    }
+
+    private void Merge()
+    {
+        while (_compactor.RunStep())
+        {
+        }
+    }
+
+    private void Restart()
+    {
+        _engine.Dispose();
+        _engine = StoreLoader.Load(_storage, Options);
+        _compactor = new IndexRunCompactor(_engine);
+    }
+}

@@ -1,0 +1,161 @@
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+using Cairn.Store.Catalog;
+using Cairn.Store.Devices;
+using Cairn.Store.Engine;
+using Cairn.Store.Maintenance;
+using Cairn.Store.Tests.Faults;
+using Cairn.Store.Tests.Model;
+using Cairn.Store.Tools;
+
+namespace Cairn.Store.Tests;
+
+/// <summary>Garbage collection, defragmentation, and the space that data and index share.</summary>
+public sealed class SpaceReclaimerTests
+{
+    private static readonly PgId Pg = new(1, 0);
+    private static readonly ObjectId Id = new(1, "ns", "object");
+    private static readonly StoreOptions Options =
+        TemporaryStore.Small with { IndexMemoryBytes = 4 << 20, IdleTimeout = TimeSpan.FromDays(1) };
+
+    private readonly FaultStorage _storage = new();
+
+    [Fact]
+    public async Task Nothing_is_left_of_removed_PGs()
+    {
+        ObjectStore.Create(_storage, TemporaryStore.Identity, Options);
+        await using (ObjectStore store = ObjectStore.Open(_storage, Options))
+        {
+            TransactionGenerator generator = new(seed: 3);
+            foreach ((PgId pg, StoreTransaction transaction) in Enumerable.Range(0, 500).Select(_ => generator.Next()))
+            {
+                await store.SubmitAsync(pg, transaction, CancellationToken.None);
+            }
+
+            foreach (PgId pg in store.ListCollections())
+            {
+                await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveCollection()), CancellationToken.None);
+            }
+        }
+
+        using EngineContext engine = Reclaim();
+        Assert.Equal((0, 0, 0), (engine.Catalog.ObjectCount, engine.Catalog.DataBytes, engine.Segments.LiveBytes));
+        Assert.All(
+            Enum.GetValues<RecordKind>().Except([RecordKind.Summary, RecordKind.SegmentUsage]), k => Assert.Empty(engine.ListRecords(k)));
+    }
+
+    [Fact]
+    public async Task An_old_omap_value_is_kept_exactly_as_long_as_a_clone_sees_it()
+    {
+        ObjectStore.Create(_storage, TemporaryStore.Identity, Options);
+        await using (ObjectStore store = ObjectStore.Open(_storage, Options))
+        {
+            await Submit(store, new CreateCollection(), Set("a", 1), Set("b", 1), Clone(1), Clone(2), Set("a", 2), Clone(3), Set("a", 3));
+            await Submit(store, new RemoveObject(Id.AtSnapshot(2)), new RemoveObject(Id.AtSnapshot(3)));
+        }
+
+        using EngineContext engine = Reclaim();
+        Assert.Single(engine.ListRecords(RecordKind.OmapHistory));
+        Assert.Equal([1], new Reading.StoreView(engine).GetOmap(Pg, Id.AtSnapshot(1), "a"));
+
+        static SetOmap Set(string key, byte value) => new(Id, key, new[] { value });
+        static CloneObject Clone(ulong snapshot) => new(Id, Id.AtSnapshot(snapshot));
+    }
+
+    [Fact]
+    public async Task Idle_time_makes_a_scattered_object_contiguous_again()
+    {
+        const int Blocks = 1024;
+        ObjectStore.Create(_storage, TemporaryStore.Identity, Options);
+        (Random random, string content) = (new Random(1), "");
+        await using (ObjectStore store = ObjectStore.Open(_storage, Options))
+        {
+            await Submit(store, new CreateCollection(), new WriteData(Id, 0, new byte[Blocks * 4096]));
+            for (int i = 0; i < Blocks; i++)
+            {
+                await Submit(store, new WriteData(Id, (ulong)random.Next(Blocks) * 4096, random.GetItems<byte>([1, 2], 4096)));
+            }
+
+            content = await StoreFormatter.Describe(store);
+        }
+
+        int before = await CountReadsAsync(StoreLoader.Load(_storage, Options));
+        Assert.InRange(before, Blocks / 4, Blocks);
+        Assert.InRange(await CountReadsAsync(Reclaim()), 1, 4 * 8);
+
+        async Task<int> CountReadsAsync(EngineContext engine)
+        {
+            using (engine)
+            {
+                int reads = 0;
+                _storage.Fault = (call, name) =>
+                    reads += call == DiskCall.Read && name.StartsWith("data/", StringComparison.Ordinal) ? 1 : 0;
+                Assert.Equal(content, await StoreFormatter.Describe(new Reading.StoreView(engine)));
+                _storage.Fault = null;
+                return reads;
+            }
+        }
+    }
+
+    /// <summary>Data has had all of the device's space, and the index must take it back.</summary>
+    [Fact]
+    public async Task A_store_that_its_index_fills_refuses_writes_and_keeps_working()
+    {
+        StoreOptions options = Options with { CapacityBytes = 28 << 20, MaxWalBytes = 2 << 20 };
+        FaultDevice.Create(_storage).Dispose();
+        IBlockStorage Open() => new DeviceStorage(_storage.Open(FaultDevice.Name, create: false));
+        ObjectStore.Create(Open(), TemporaryStore.Identity, options);
+        await using (ObjectStore store = ObjectStore.Open(Open(), options))
+        {
+            await Submit(store, new CreateCollection());
+            for (int round = 0; round < 2; round++)
+            {
+                int count = await FillAsync(store, static i => new WriteData(GetId(i), 0, new byte[128 << 10]));
+                await RemoveAsync(store, count);
+                count = await FillAsync(store, static i => new SetOmap(GetId(i / 100), $"{Guid.NewGuid()}", new byte[4000]));
+                Assert.InRange(count * 4000L, store.Usage.TotalBytes / 2, options.CapacityBytes);
+                await RemoveAsync(store, (count / 100) + 1);
+                while (store.Usage.UsedRatio > 0.25)
+                {
+                    await store.CheckpointAsync().WaitAsync(Testing.Hang.Limit);
+                }
+            }
+        }
+
+        Assert.Empty(Fsck.Run(Open(), options).Errors);
+
+        static ObjectId GetId(int number) => new(1, "", $"{number}");
+        static Task RemoveAsync(ObjectStore store, int count) =>
+            Submit(store, [.. Enumerable.Range(0, count).Select(static i => new RemoveObject(GetId(i)))]);
+    }
+
+    private static async Task<int> FillAsync(ObjectStore store, Func<int, StoreOp> create)
+    {
+        for (int count = 0; ; count++)
+        {
+            try
+            {
+                await Submit(store, create(count));
+            }
+            catch (StoreFullException)
+            {
+                return count;
+            }
+        }
+    }
+
+    private static Task Submit(ObjectStore store, params StoreOp[] ops) =>
+        store.SubmitAsync(Pg, ops.Aggregate(new StoreTransaction(), static (t, op) => t.Add(op)), CancellationToken.None).AsTask();
+
+    private EngineContext Reclaim()
+    {
+        EngineContext engine = StoreLoader.Load(_storage, Options);
+        using SpaceReclaimer reclaimer = new(engine, static () => { });
+        for (reclaimer.OnDiskIdle(engine.Sequence); reclaimer.RunStep();)
+        {
+        }
+
+        return engine;
+    }
+}
