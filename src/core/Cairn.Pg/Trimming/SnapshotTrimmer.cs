@@ -14,14 +14,14 @@ namespace Cairn.Pg.Trimming;
 
 /// <summary>
 /// Trims clones that no live snapshot refers to, and purges the objects of deleted namespaces, as directed by the map. It works in small
-/// batches of ordinary writes, with pauses that leave disk time for other work. One scan of the PG covers all pending removals. A new
-/// interval or primary restarts the scan, but completed removals are not repeated.
+/// batches of ordinary writes, with pauses that leave disk time for other work. One scan covers all pending removals, and skips the
+/// objects of live namespaces and snapshots. A new interval or primary restarts the scan, but completed removals are not repeated.
 /// </summary>
 /// <remarks>Modeled on Ceph's snapshot trimming, which also limits how many PGs trim concurrently (<c>osd_max_trimming_pgs</c>).</remarks>
 internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, WriteReplicator writeReplicator, RecoveryCoordinator coordinator)
 {
     /// <summary>The maximum number of objects examined in one input, so that other PGs are not starved.</summary>
-    private const int MaxScanned = 256;
+    private const int MaxScanned = 64;
 
     /// <summary>The maximum number of objects removed in one batch.</summary>
     private const int MaxRemoved = 16;
@@ -131,29 +131,34 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
 
     private int RemoveBatch()
     {
-        IReadOnlyList<(ObjectId Id, ObjectStat Stat)> objects = pg.Catalog.ListObjects(pg.Id, _cursor, MaxScanned);
+        IReadOnlyList<ObjectId> objects = pg.Catalog.ListByNamespace(pg.Id, _cursor, MaxScanned, IsInLiveGroup);
         _isAtEnd = objects.Count < MaxScanned;
         // The catalog does not list missing objects, and they may have been recovered by the end of the scan.
         bool hasSnapshotTrims = pg.Map.SnapshotTrims.ContainsKey(pg.Id.Pool);
         _hasSkipped |= pg.Missing.Items.Any(m => hasSnapshotTrims || pg.Map.IsNamespacePurging(m.Object.Pool, m.Object.Namespace));
-        int removed = 0;
+        HashSet<ObjectId> changed = []; // The catalog does not show this input's writes yet.
         int clones = 0;
         int trimmed = 0;
-        foreach ((ObjectId id, ObjectStat stat) in objects)
+        foreach (ObjectId listed in objects)
         {
-            if (removed == MaxRemoved || clones >= MaxClones || trimmed >= TrimBatchSize)
+            if (changed.Count == MaxRemoved || clones >= MaxClones || trimmed >= TrimBatchSize)
             {
                 _isAtEnd = false;
                 break;
             }
 
             ObjectId? before = _cursor;
-            _cursor = id;
+            (_cursor, ObjectId id) = (listed, listed.AtSnapshot(ObjectId.Head));
             bool isBeingDeleted = pg.Map.IsNamespacePurging(id.Pool, id.Namespace);
-            ObjectId[] obsolete = isBeingDeleted || stat.OlderClone == 0 ? [] : FindObsoleteClones(id, ref clones);
-            if (!isBeingDeleted && obsolete.Length == 0)
+            if (changed.Contains(id) || !(isBeingDeleted || IsObsolete(listed)) || !pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
             {
                 continue;
+            }
+
+            ObjectId[] obsolete = isBeingDeleted ? [] : FindObsoleteClones(id, ref clones);
+            if (!isBeingDeleted && obsolete.Length == 0)
+            {
+                continue; // Before snapshots were supported, a head did not link to its clones.
             }
 
             // No client can see the trimmed clones, so trimming need not wait for the object to be idle. Some objects are never idle.
@@ -170,7 +175,7 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
                     TrimClones(id, stat, obsolete[^taken..]);
                 }
 
-                removed++;
+                changed.Add(id);
                 trimmed += taken;
                 if (taken < obsolete.Length)
                 {
@@ -184,8 +189,16 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
             }
         }
 
-        return removed;
+        return changed.Count;
     }
+
+    /// <summary>Whether the object is a head or a clone of a live snapshot, in a namespace that is not being purged.</summary>
+    private bool IsInLiveGroup(ObjectId id) => !pg.Map.IsNamespacePurging(id.Pool, id.Namespace)
+        && (id.Snapshot == ObjectId.Head || pg.Map.GetSnapshots(id.Pool, id.Namespace).Contains(id.Snapshot));
+
+    /// <summary>The clone of a removed snapshot may still serve older ones.</summary>
+    private bool IsObsolete(ObjectId id) => !IsInLiveGroup(id) && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat)
+        && !pg.Map.GetSnapshots(id.Pool, id.Namespace).HasAnyInRange(stat.Since, id.Snapshot);
 
     /// <summary>Finds the clones of an object that no live snapshot refers to.</summary>
     /// <param name="examined">Incremented by the number of clones examined.</param>
