@@ -44,6 +44,30 @@ public sealed class ScrubTests
         Assert.Equal(cluster.Now.UnixMs, cluster.Primary.LastStats!.LastScrubUnixMs);
     }
 
+    [Fact]
+    public void A_large_omap_is_scrubbed_in_steps_and_its_last_key_still_counts()
+    {
+        TestCluster cluster = CreateClusterWithObjects(1, copies: 3);
+        ObjectId id = cluster.GetObjectId("o0");
+        foreach (int osd in (int[])[0, 1, 2])
+        {
+            StoreTransaction keys = new StoreTransaction().Add(new SetOmap(id, "last", new[] { (byte)(osd / 2) }));
+            Assert.All(Enumerable.Range(0, 5000), i => keys.Add(new SetOmap(id, $"{i}", new byte[1])));
+            cluster.Osds[osd].Store.Submit(cluster.Pg, keys);
+        }
+
+        int replies = 0;
+        cluster.MessageFilter = (_, _, message) => message is not ScrubMap || ++replies > 0;
+        cluster.Osds[1].Handle(cluster.Pg, new MessageReceived(
+            new OsdId(0), new ScrubRequest(1000, null, null, Deep: false) { Pg = cluster.Pg, Epoch = cluster.Map.Epoch }));
+        Assert.Equal(0, replies);
+        cluster.Run();
+        Assert.Equal(1, replies);
+
+        Scrub(cluster, deep: false, repair: false);
+        Assert.Equal(1, cluster.Primary.LastStats!.ScrubErrors);
+    }
+
     /// <summary>Runs once with stable members and once with changing ones, when replicas exchange the later of their two stamps.</summary>
     [Theory]
     [InlineData(false)]

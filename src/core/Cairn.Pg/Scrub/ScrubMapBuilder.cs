@@ -8,12 +8,16 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Scrub;
 
 /// <summary>
-/// Builds the local scrub map of a chunk. It reads the metadata immediately; a deep scrub then reads the data incrementally.
+/// Builds the local scrub map of a chunk. It reads the metadata, and in a deep scrub then the data, in steps of bounded size.
 /// </summary>
 internal sealed class ScrubMapBuilder
 {
     private const int ReadBytes = 1 << 20;
-    private const int ListBatch = 64;
+    private const int ListBatch = 32;
+
+    /// <summary>The metadata that one step examines, about 0.1 ms of work, and the least that an entry counts as.</summary>
+    private const int StepBytes = 32 << 10;
+    private const int EntryBytes = 256;
 
     private readonly PgContext _pg;
     private readonly ScrubRequest _request;
@@ -21,6 +25,7 @@ internal sealed class ScrubMapBuilder
     private readonly List<ScrubEntry> _entries = [];
     private readonly Queue<(ObjectId State, ulong Offset, ulong End)> _parts = [];
     private int _reading = -1;
+    private long _stepBytes;
 
     private ScrubMapBuilder(PgContext pg, ScrubRequest request, Action<IReadOnlyList<ScrubEntry>> onComplete)
     {
@@ -33,47 +38,57 @@ internal sealed class ScrubMapBuilder
     public static void Build(PgContext pg, ScrubRequest request, Action<IReadOnlyList<ScrubEntry>> onComplete)
     {
         var builder = new ScrubMapBuilder(pg, request, onComplete);
-        builder.ListChunk(request.After, request.UpTo);
-        if (request.Deep)
+        builder.ContinueListing(builder.ListChunk(request.After, request.UpTo).GetEnumerator());
+    }
+
+    private void ContinueListing(IEnumerator<ObjectId> pauses)
+    {
+        _stepBytes = 0;
+        if (pauses.MoveNext())
         {
-            builder.ReadNext();
+            // An empty read waits for the scrub's share of the disk.
+            _pg.Reads.Read(pauses.Current, 0, 0, ReadPurpose.Scrub, _ => ContinueListing(pauses));
+        }
+        else if (_request.Deep)
+        {
+            ReadNext();
         }
         else
         {
-            onComplete(builder._entries);
+            _onComplete(_entries);
         }
     }
 
-    private void ListChunk(ObjectId? after, ObjectId? upTo)
+    /// <summary>Adds the entries. A write between two steps may make one wrong, but it also preempts the chunk.</summary>
+    /// <returns>The object at the end of each step but the last.</returns>
+    private IEnumerable<ObjectId> ListChunk(ObjectId? after, ObjectId? upTo)
     {
-        while (true)
+        for (bool hasMore = true; hasMore;)
         {
             var batch = _pg.Catalog.ListObjects(_pg.Id, after, ListBatch);
             foreach (var (id, stat) in batch)
             {
                 if (upTo is not null && id.CompareTo(upTo) > 0)
                 {
-                    return;
+                    yield break;
                 }
 
                 if (!_request.ClonesOnly)
                 {
-                    uint xattrs = stat.HasSnapshotHistory ? ComputeClonesDigest(id) : ComputeXattrDigest(id);
-                    _entries.Add(
-                        new ScrubEntry(id, stat.Version, stat.Size, xattrs, ComputeOmapDigest(id), DataDigest: 0, ReadFailed: false));
+                    foreach (ObjectId pause in AddEntry(id, stat))
+                    {
+                        yield return pause;
+                    }
                 }
                 else if (stat.OlderClone != 0)
                 {
                     _entries.Add(new ScrubEntry(id, stat.Version, 0, 0, 0, 0, ReadFailed: false));
                 }
+
+                after = id;
             }
 
-            if (batch.Count < ListBatch)
-            {
-                return;
-            }
-
-            after = batch[^1].Id;
+            hasMore = batch.Count == ListBatch;
         }
     }
 
@@ -140,44 +155,58 @@ internal sealed class ScrubMapBuilder
         }
     }
 
-    /// <summary>Computes a digest of the object's xattrs, and of everything in its clones except their data.</summary>
-    private uint ComputeClonesDigest(ObjectId head)
+    /// <summary>Adds an object's entry. The digest of its xattrs also covers everything in its clones except their data.</summary>
+    private IEnumerable<ObjectId> AddEntry(ObjectId head, ObjectStat headStat)
     {
-        uint digest = 0;
-        Span<byte> fields = stackalloc byte[48];
-        foreach ((ObjectId id, ObjectStat stat) in ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, head))
+        (uint xattrDigest, uint omapDigest) = (0, 0);
+        (ObjectId Id, ObjectStat Stat)[] versions =
+            headStat.HasSnapshotHistory ? [.. ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, head)] : [(head, headStat)];
+        foreach ((ObjectId id, ObjectStat stat) in versions)
         {
-            BitConverter.TryWriteBytes(fields, id.Snapshot);
-            BitConverter.TryWriteBytes(fields[8..], stat.Since);
-            BitConverter.TryWriteBytes(fields[16..], stat.Size);
-            BitConverter.TryWriteBytes(fields[24..], stat.Version.Version);
-            BitConverter.TryWriteBytes(fields[32..], stat.IsWhiteout ? 1 : 0);
-            BitConverter.TryWriteBytes(fields[36..], ComputeXattrDigest(id));
-            BitConverter.TryWriteBytes(fields[40..], id.Snapshot == ObjectId.Head ? 0 : ComputeOmapDigest(id));
-            fields[44..].Clear();
-            digest = Crc32C.Append(digest, fields);
+            (uint xattrs, uint omap) = (_pg.Catalog.GetXattrs(_pg.Id, id).Aggregate(0u, AppendToDigest), 0);
+            foreach (KeyValuePair<string, byte[]> entry in OmapReader.Read(_pg, id, after: null))
+            {
+                omap = AppendToDigest(omap, entry);
+                if (_stepBytes >= StepBytes)
+                {
+                    yield return head;
+                }
+            }
+
+            bool isHead = id.Snapshot == ObjectId.Head;
+            omapDigest = isHead ? omap : omapDigest;
+            xattrDigest = headStat.HasSnapshotHistory ? AppendVersion(xattrDigest, id, stat, xattrs, isHead ? 0 : omap) : xattrs;
+            if ((_stepBytes += EntryBytes) >= StepBytes)
+            {
+                yield return head;
+            }
         }
 
-        return digest;
+        _entries.Add(new ScrubEntry(head, headStat.Version, headStat.Size, xattrDigest, omapDigest, DataDigest: 0, ReadFailed: false));
     }
 
-    private uint ComputeXattrDigest(ObjectId id) => ComputeDigest(_pg.Catalog.GetXattrs(_pg.Id, id));
-
-    private uint ComputeOmapDigest(ObjectId id) => ComputeDigest(OmapReader.Read(_pg, id, after: null));
+    private static uint AppendVersion(uint digest, ObjectId id, ObjectStat stat, uint xattrs, uint omap)
+    {
+        Span<byte> fields = stackalloc byte[48];
+        BitConverter.TryWriteBytes(fields, id.Snapshot);
+        BitConverter.TryWriteBytes(fields[8..], stat.Since);
+        BitConverter.TryWriteBytes(fields[16..], stat.Size);
+        BitConverter.TryWriteBytes(fields[24..], stat.Version.Version);
+        BitConverter.TryWriteBytes(fields[32..], stat.IsWhiteout ? 1 : 0);
+        BitConverter.TryWriteBytes(fields[36..], xattrs);
+        BitConverter.TryWriteBytes(fields[40..], omap);
+        fields[44..].Clear();
+        return Crc32C.Append(digest, fields);
+    }
 
     // Include the lengths to distinguish "ab"+"c" from "a"+"bc".
-    private static uint ComputeDigest(IEnumerable<KeyValuePair<string, byte[]>> values)
+    private uint AppendToDigest(uint digest, KeyValuePair<string, byte[]> entry)
     {
-        uint digest = 0;
+        byte[] name = Encoding.UTF8.GetBytes(entry.Key);
         Span<byte> lengths = stackalloc byte[8];
-        foreach (var (key, value) in values)
-        {
-            byte[] name = Encoding.UTF8.GetBytes(key);
-            BitConverter.TryWriteBytes(lengths, name.Length);
-            BitConverter.TryWriteBytes(lengths[4..], value.Length);
-            digest = Crc32C.Append(Crc32C.Append(Crc32C.Append(digest, lengths), name), value);
-        }
-
-        return digest;
+        BitConverter.TryWriteBytes(lengths, name.Length);
+        BitConverter.TryWriteBytes(lengths[4..], entry.Value.Length);
+        _stepBytes += Math.Max(EntryBytes, name.Length + entry.Value.Length);
+        return Crc32C.Append(Crc32C.Append(Crc32C.Append(digest, lengths), name), entry.Value);
     }
 }

@@ -5,7 +5,7 @@ namespace Cairn.Pg.Storage;
 /// <summary>Reads an object's omap lazily. Values may be so large that a thousand of them would exhaust memory.</summary>
 internal static class OmapReader
 {
-    private const int MaxBatch = 1024;
+    private const int MaxBatch = 128;
 
     /// <summary>The target size of one batch's values. The next values may be larger, so the next batch is at most twice as long.</summary>
     private const long BatchBytes = 64 << 10;
