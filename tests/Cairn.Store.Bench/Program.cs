@@ -7,6 +7,11 @@ if (args is ["child", ..])
     return await ManyObjectsChild.RunAsync(args[1..]);
 }
 
+if (args is ["aged", ..])
+{
+    return await AgedCommands.RunAsync(args[1..]);
+}
+
 BenchOptions options;
 try
 {
