@@ -96,25 +96,27 @@ public sealed class FastDeviceTests : IDisposable
         ObjectStore.Create(FaultDevice.CreatePair(disks), TemporaryStore.Identity, options);
         await using ObjectStore store = ObjectStore.Open(FaultDevice.OpenPair(disks), options);
         int count = 0;
-        await Assert.ThrowsAsync<StoreFullException>(async () =>
+        do
         {
-            for (; count < 10_000; count++)
+            await Assert.ThrowsAsync<StoreFullException>(async () =>
             {
-                await SubmitAsync(store, new SetXattr(new ObjectId(1, "", $"o{count}"), "x", new byte[8000]));
-            }
-        });
-        Assert.Equal(1, store.Usage.UsedRatio);
+                for (; count < 10_000; count++)
+                {
+                    await SubmitAsync(store, new SetXattr(new ObjectId(1, "", $"o{count}"), "x", new byte[8000]));
+                }
+            });
+            Assert.True(SpinWait.SpinUntil(() => store.IsSettled, Hang.Limit)); // The index is larger while a merge is in progress.
+        }
+        while (store.Usage.UsedRatio < 1);
 
         for (int removed = 0; removed < count * 3 / 4; removed++)
         {
             await SubmitAsync(store, new RemoveObject(new ObjectId(1, "", $"o{removed}")));
         }
 
-        for (int round = 0; round < 100 && store.Usage.UsedRatio > 0.8; round++)
-        {
-            await store.CheckpointAsync(); // Each checkpoint is followed by one merge step.
-        }
-
+        await store.CheckpointAsync();
+        Assert.True(SpinWait.SpinUntil(() => store.IsSettled, Hang.Limit)); // Runs are merged on another thread.
+        Assert.InRange(store.Usage.UsedRatio, 0, 0.8);
         await WriteAsync(store, Large, 4096);
     }
 
