@@ -104,7 +104,7 @@ public sealed class PartitionTests
 
         Epoch upFrom = client.Map.GetOsd(new OsdId(2))!.UpFrom;
         cluster.PlugClusterNetwork(2, isIn: false);
-        await pool.WriteFullAsync("large", "new"u8.ToArray());
+        await pool.WriteFullAsync("large", "new"u8.ToArray()).WaitAsync(Hang.Limit);
         await cluster.WaitForLogAsync(0, "no heartbeat from osd.2 on the cluster network", lines: 1);
         await cluster.WaitForLogAsync(2, "not booting", lines: 1);
         await client.RefreshAsync(CancellationToken.None);
@@ -113,6 +113,23 @@ public sealed class PartitionTests
 
         cluster.PlugClusterNetwork(2, isIn: true);
         await cluster.CairnAsync("wait", "clean", "--timeout", $"{Hang.Limit.TotalSeconds}s");
+    }
+
+    [Fact]
+    public async Task Healthy_OSDs_boot_again_although_the_only_OSD_that_is_up_cannot_reach_them()
+    {
+        SkipUnlessSupported();
+        await using NetworkCluster cluster = await NetworkCluster.StartAsync(
+            hosts: 3, [$"cluster_network = {NetworkCluster.ClusterNetwork}", .. Timers.FailureDetection]);
+        await using CairnClient client = await cluster.ConnectAsync();
+        await cluster.CairnAsync("osd", "set", "nodown");
+        cluster.PlugClusterNetwork(2, isIn: false);
+
+        await cluster.CairnAsync("osd", "down", "0", "1", "--force");
+        await client.WaitForAsync("osd.0 and osd.1 up", static s => s.OsdsUp == 3);
+
+        await cluster.CairnAsync("osd", "unset", "nodown");
+        await cluster.WaitForLogAsync(2, "not booting", lines: 1);
     }
 
     private static Task<ProcessResult> ReadOnHost0Async(NetworkCluster cluster, string name, string timeout = "0") =>

@@ -56,4 +56,21 @@ public sealed class HeartbeatPeerSelectorTests
         ];
         Assert.Equal([6], peers.Where(static p => p % 2 == 0));
     }
+
+    [Theory]
+    [InlineData(new[] { false, false, true }, new[] { 1, 2 })]
+    [InlineData(new[] { false, false, true, true }, new[] { 2, 3 })]
+    [InlineData(new[] { true, false, false }, new int[0])]
+    public void A_down_OSD_asks_other_down_OSDs_only_if_they_are_the_majority(bool[] isUp, int[] expected)
+    {
+        OsdMap map = new()
+        {
+            Fsid = Guid.Empty,
+            Crush = CrushMap.CreateDefault(),
+            Epoch = new Epoch(1),
+            Osds = [.. isUp.Select(static up => new OsdState { Uuid = Guid.Empty, Up = up, New = false, UpFrom = new Epoch(1) })],
+        };
+
+        Assert.Equal(expected, HeartbeatPeerSelector.Select(map, new OsdId(0), []).Select(static p => p.Osd.Value));
+    }
 }

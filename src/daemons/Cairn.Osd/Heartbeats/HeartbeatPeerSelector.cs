@@ -34,6 +34,11 @@ internal static class HeartbeatPeerSelector
             _ = map.Crush.Tree.GetDevicesUnder(host).OrderBy(osd => (osd - whoami.Value + count) % count).Any(osd => Add(new OsdId(osd)));
         }
 
+        foreach (OsdId osd in SelectDownWitnesses(map, whoami))
+        {
+            chosen[osd] = map.GetOsd(osd)!.UpFrom;
+        }
+
         return [.. chosen.Select(p => (p.Key, p.Value))];
 
         bool Add(OsdId osd)
@@ -46,5 +51,23 @@ internal static class HeartbeatPeerSelector
             chosen[osd] = state.UpFrom;
             return true;
         }
+    }
+
+    /// <summary>
+    /// An OSD that was marked down boots only if a peer can connect to it. If most OSDs are down, the fault may lie with the few that are
+    /// up, so down OSDs on other hosts are asked too. Otherwise they are not: the two sides of a partition would take turns being down.
+    /// </summary>
+    private static IEnumerable<OsdId> SelectDownWitnesses(OsdMap map, OsdId whoami)
+    {
+        if (map.IsUp(whoami))
+        {
+            return [];
+        }
+
+        int count = map.Osds.Length;
+        int[] down = [.. Enumerable.Range(0, count).Where(osd => map.Osds[osd] is { Up: false, New: false, Destroyed: false })];
+        IEnumerable<int> local = map.Crush.Tree.GetParents(whoami.Value) is [int host, ..] ? map.Crush.Tree.GetDevicesUnder(host) : [];
+        return down.Length <= map.Osds.Count(static o => o is { Up: true }) ? [] : down.Except([whoami.Value, .. local])
+            .OrderBy(osd => (osd - whoami.Value + count) % count).Take(MinPeers).Select(static osd => new OsdId(osd));
     }
 }
