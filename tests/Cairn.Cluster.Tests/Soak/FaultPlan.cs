@@ -40,8 +40,8 @@ public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons
         await HealDueAsync(TimeSpan.MaxValue);
         // Restart any daemon that exited on its own, such as an OSD that missed too many epochs, as systemd would.
         await cluster.DevAsync("start", "all");
-        // An earlier 'osd in' may have timed out while there was no quorum.
-        await cluster.CairnAsync(["osd", "in", .. Enumerable.Range(0, osds).Select(static i => $"{i}")]);
+        // An earlier 'osd in' may have timed out while there was no quorum. Thawed OSDs may not have booted again yet.
+        await cluster.CairnAsync(["osd", "in", "--force", .. Enumerable.Range(0, osds).Select(static i => $"{i}")]);
     }
 
     private async Task InjectRandomFaultAsync()
