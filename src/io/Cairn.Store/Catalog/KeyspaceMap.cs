@@ -14,8 +14,16 @@ internal sealed class KeyspaceMap
     /// <summary>The ranges, in order. They cover all hashes. Only a split creates a second one.</summary>
     private KeyspaceRange[] _ranges = [new(0, uint.MaxValue, 0)];
 
+    /// <summary>A copy of the first range, which saves almost every lookup a CPU cache miss.</summary>
+    private KeyspaceRange _first = new(0, uint.MaxValue, 0);
+
     public KeyspaceRange Find(uint sortHash)
     {
+        if (sortHash <= _first.Last)
+        {
+            return _first;
+        }
+
         int at = 0;
         while (_ranges[at].Last < sortHash)
         {
@@ -44,7 +52,7 @@ internal sealed class KeyspaceMap
             }
         }
 
-        _ranges = [.. joined];
+        (_ranges, _first) = ([.. joined], joined[0]);
     }
 
     public void Encode(ByteWriter writer)

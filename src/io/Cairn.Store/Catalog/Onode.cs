@@ -78,6 +78,9 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     /// <summary>The next onode in the same hash chain of the cache.</summary>
     public ref Onode? NextInChain => ref _nextInChain;
 
+    /// <summary>Chunk 0 as last looked up, which saves a small object a second hash lookup. It is valid only while it is cached.</summary>
+    public Chunk? FirstChunk { get; set; }
+
     public override int ExtraWeight => (int)(XattrBytes / XattrBytesPerWeight);
 
     /// <summary>The offset at which the last read ended. A read that starts there is considered sequential.</summary>

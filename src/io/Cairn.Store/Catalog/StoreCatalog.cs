@@ -138,10 +138,20 @@ internal sealed class StoreCatalog
     }
 
     /// <returns>Null if the object has no data in this chunk.</returns>
-    public Chunk? FindChunk(Onode onode, uint number) => !onode.HasChunk(number) ? null
-        : FindChunk(new ChunkId(onode.Uid, number)) ?? (_index.HasMissed
+    public Chunk? FindChunk(Onode onode, uint number)
+    {
+        if (number == 0 && onode.FirstChunk is { IsCached: true } first)
+        {
+            first.IsReferenced = true;
+            return first;
+        }
+
+        Chunk? chunk = !onode.HasChunk(number) ? null : FindChunk(new ChunkId(onode.Uid, number)) ?? (_index.HasMissed
             ? null
             : throw new StoreFailedException($"chunk {number} of {onode} is missing from the index"));
+        onode.FirstChunk = number == 0 ? chunk : onode.FirstChunk;
+        return chunk;
+    }
 
     /// <summary>Finds a chunk without its onode, which those that only move data do not need.</summary>
     public Chunk? FindChunk(ChunkId id)
