@@ -69,6 +69,8 @@ public sealed class CommandPolicyTests
         Assert.All(
             [Set("mine", "quota_max_bytes"), Set("other", "noscrub"), Snapshot(mine, other), new() { PoolRemove = new() }],
             command => Assert.False(Allows(Owner, command)));
+        Assert.All(
+            ["size", "min_size", "pg_num", "crush_rule", "nodelete"], variable => Assert.False(Allows(Owner, Set("mine", variable))));
         Assert.Equal(VolumeAccess.Manage, MonCaps.Parse(Owner).GetVolumeAccess("mine", null));
         Assert.Equal(VolumeAccess.None, MonCaps.Parse(Owner).GetVolumeAccess("other", null));
         Assert.True(OsdCaps.Parse(Owner).Allows(Access.Read | Access.Write, "mine", "", "o"));

@@ -240,6 +240,28 @@ public sealed class OperationTests
         Assert.Matches(@"^osd\.\d would be \d+% full", cluster.Submit(Start(Drain, 0))[0].Message);
     }
 
+    [Fact]
+    public void Any_command_that_would_fill_an_OSD_is_refused()
+    {
+        OperationWorld cluster = new(4)
+        {
+            Report = static osd => new() { Osd = osd, UsedBytes = 8000, CapacityBytes = 10_000 },
+            EditStat = static stat => stat.Bytes = 1000,
+        };
+        string pool = cluster.World.Map.Pools.Values.Single().Name;
+        Command[] commands =
+        [
+            new() { OsdOut = new() { Osds = { 0 } } },
+            new() { CrushReweight = new() { Item = "osd.0", Weight = 0 } },
+            new() { PoolSet = new() { Pool = pool, Variable = "size", Value = "4" } },
+        ];
+        Assert.All(commands, c => ResultAssert.Is(ErrorCode.InsufficientCapacity, cluster.Submit(c)[0], "% full"));
+
+        // Data that is already moving does not block commands that leave it alone.
+        Assert.Null(cluster.Submit(new Command { OsdOut = new() { Osds = { 0 }, Force = true } })[0].Code);
+        Assert.Null(cluster.Submit(new Command { PoolSet = new() { Pool = pool, Variable = "min_size", Value = "1" } })[0].Code);
+    }
+
     /// <param name="badOsd">The OSD that has the bad replicas, or -1 if that is not known yet.</param>
     [Theory]
     [InlineData(0, false, true)]

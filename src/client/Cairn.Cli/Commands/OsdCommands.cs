@@ -7,7 +7,7 @@ namespace Cairn.Cli.Commands;
 /// <summary>`cairn osd`.</summary>
 internal static class OsdCommands
 {
-    private static Parameter<bool> BelowMinSize => Force("Proceed even if PGs would fall below min_size.");
+    private static Parameter<bool> BelowMinSize => Force("Proceed even if PGs would fall below min_size, or an OSD would fill up.");
 
     private static Parameter<string> Client =>
         Text("client", "Client name (client.backup), or a single instance of it (client.backup:1234567).");

@@ -32,7 +32,7 @@ internal static class PoolCommands
             "set", "Change a pool setting.",
             PoolName, Text("setting", $"Pool setting: one of {string.Join(", ", PoolAdmin.SettingNames)}."),
             Text("value", "New value. Sizes and durations can have units, such as 10GiB or 12h."),
-            Force("Allow a pool size of 1, a size that CRUSH cannot place, or a min_size that some PGs do not currently reach."),
+            Force("Allow a pool size of 1, a size that does not fit, or a min_size that some PGs do not currently reach."),
             (cli, pool, setting, value, force) => cli.ShowAsync(cli.Admin.Pools.SetAsync(pool, setting, value, force, cli.Token))),
         Define(
             "get", "Show pool settings.", PoolName, Text("setting", "Pool setting to show, or 'all'.").Default("all"),

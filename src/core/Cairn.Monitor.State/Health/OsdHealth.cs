@@ -45,10 +45,11 @@ internal static class OsdHealth
         List<string> down = [];
         for (int i = 0; i < map.Osds.Length; i++)
         {
-            if (map.Osds[i] is { Up: false, In: true })
+            if (map.Osds[i] is { Up: false, In: true } osd)
             {
-                down.Add($"osd.{i} ({OsdLocationFormatter.Format(map, i)}) is down; "
-                    + $"check '{FailedDaemonHealth.GetJournalCommand($"osd.{i}")}' on its host");
+                down.Add($"osd.{i} ({OsdLocationFormatter.Format(map, i)}) " + (osd.Destroyed
+                    ? $"has been destroyed; give it a new disk, or run 'cairn osd out {i}' to recover its data on other OSDs"
+                    : $"is down; check '{FailedDaemonHealth.GetJournalCommand($"osd.{i}")}' on its host"));
             }
         }
 

@@ -22,6 +22,9 @@ public static class CommandPolicy
         "target_max_misplaced_ratio", "upmap_max_deviation",
     ];
 
+    /// <summary>The other pool options decide how much of the cluster a pool takes, which OSDs can stop, or what can be removed.</summary>
+    private static readonly string[] OwnerOptions = ["noscrub", "nodeep-scrub", "scrub_min_interval", "deep_scrub_interval"];
+
     /// <summary>
     /// The table: the access that allows an action in any form, and the roles that allow it within their limits. Null if the action is
     /// not classified.
@@ -108,8 +111,7 @@ public static class CommandPolicy
         && state.Certificates.Of($"mon.{add.Name}").Any(c => !state.Map!.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId));
 
     private static bool IsAboutOwnPool(OsdMap? map, MonCaps caps, Command command) => command.PoolSet is { } set
-        ? caps.OwnsPool(set.Pool) && !set.Force && PoolOptions.Find(set.Variable) is not null
-            && !set.Variable.StartsWith("quota_", StringComparison.Ordinal)
+        ? caps.OwnsPool(set.Pool) && !set.Force && OwnerOptions.Contains(set.Variable)
         : GetNamespaces(command) is { Length: > 0 } namespaces
             && namespaces.All(n => caps.OwnsPool(map?.Pools.GetValueOrDefault(n.Pool)?.Name));
 

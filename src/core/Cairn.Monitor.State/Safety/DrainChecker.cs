@@ -26,12 +26,19 @@ internal static class DrainChecker
                 + "because CRUSH cannot map them to enough other OSDs";
     }
 
-    /// <summary>
-    /// Estimates the resulting utilization, assuming that all PGs of an OSD are the same size. Free space helps only where the CRUSH rule
-    /// can use it: with three hosts, all data from a disk stays on its host.
-    /// </summary>
+    /// <param name="before">If given, OSDs that this map would fill anyway are accepted as long as it gets no worse.</param>
     /// <returns>The reason why the data does not fit, or null if it does.</returns>
-    public static string? CheckCapacity(OsdMap after, ClusterObservation seen)
+    public static string? CheckCapacity(OsdMap after, ClusterObservation seen, OsdMap? before = null) =>
+        EstimateFullest(after, seen) is var (osd, full) && full > after.BackfillfullRatio
+        && (before is null || full > EstimateFullest(before, seen).Full)
+            ? $"{osd} would be {100 * full:0}% full, which exceeds backfillfull_ratio ({after.BackfillfullRatio:0.##})"
+            : null;
+
+    /// <summary>
+    /// Estimates the highest utilization among the OSDs that receive data, assuming that all PGs of an OSD are the same size. Free space
+    /// helps only where the CRUSH rule can use it: with three hosts, all data from a disk stays on its host.
+    /// </summary>
+    private static (OsdId Osd, double Full) EstimateFullest(OsdMap after, ClusterObservation seen)
     {
         Dictionary<OsdId, OsdStat> stats = seen.Osds.ToDictionary(static s => new OsdId(s.Osd));
         Dictionary<OsdId, int> pgCounts = seen.Pgs.SelectMany(static v => v.Mapping.Acting).CountBy(static o => o).ToDictionary();
@@ -40,19 +47,22 @@ internal static class DrainChecker
         foreach (PgView view in seen.Pgs)
         {
             OsdId[] target = place(view.Pg);
-            foreach ((OsdId from, OsdId to) in view.Mapping.Acting.Except(target).Zip(target.Except(view.Mapping.Acting)))
+            (OsdId[] leaving, OsdId[] joining) = ([.. view.Mapping.Acting.Except(target)], [.. target.Except(view.Mapping.Acting)]);
+            foreach ((OsdId from, OsdId to) in leaving.Zip(joining))
             {
                 double bytes = (double)(stats.GetValueOrDefault(from)?.UsedBytes ?? 0) / pgCounts[from];
                 (growth[from], growth[to]) = (growth.GetValueOrDefault(from) - bytes, growth.GetValueOrDefault(to) + bytes);
             }
+
+            foreach (OsdId additional in joining.Skip(leaving.Length))
+            {
+                growth[additional] = growth.GetValueOrDefault(additional) + (view.Stat?.Bytes ?? 0);
+            }
         }
 
-        (OsdId osd, double full) = growth.Where(g => g.Value > 0 && stats.GetValueOrDefault(g.Key)?.CapacityBytes > 0)
+        return growth.Where(g => g.Value > 0 && stats.GetValueOrDefault(g.Key)?.CapacityBytes > 0)
             .Select(g => (Osd: g.Key, Full: (stats[g.Key].UsedBytes + g.Value) / stats[g.Key].CapacityBytes))
             .DefaultIfEmpty().Max(Comparer<(OsdId Osd, double Full)>.Create(static (a, b) => (a.Full, a.Osd).CompareTo((b.Full, b.Osd))));
-        return full > after.BackfillfullRatio
-            ? $"{osd} would be {100 * full:0}% full, which exceeds backfillfull_ratio ({after.BackfillfullRatio:0.##})"
-            : null;
     }
 
     /// <summary>

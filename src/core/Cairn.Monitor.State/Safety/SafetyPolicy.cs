@@ -206,9 +206,10 @@ public static class SafetyPolicy
             }
         }
 
-        return CheckTargets(state, after) is { } reason
-            ? ChangeResult.Refused(ErrorCode.PlacementImpossible, $"{reason}. Nothing was changed; use --force to proceed")
-            : null;
+        (ErrorCode refusal, string? reason) = CheckTargets(state, after) is { } unavailable
+            ? (ErrorCode.PlacementImpossible, unavailable)
+            : (ErrorCode.InsufficientCapacity, DrainChecker.CheckCapacity(after, seen, before));
+        return reason is null ? null : ChangeResult.Refused(refusal, $"{reason}. Nothing was changed; use --force to proceed");
     }
 
     // The state machine refuses an OSD that is up.
