@@ -1,5 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Admin;
+using Cairn.Admin.Auth;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Common;
@@ -225,8 +226,12 @@ public sealed class KeyTests
         await cluster.CairnAsync(listFromAway);
 
         // That host misses the last two steps. It trusts the monitors, but they no longer trust it.
-        await cluster.CairnAsync("auth", "rotate-ca");
-        await cluster.CairnAsync("auth", "rotate-ca");
+        foreach (CertificateTrust trust in (CertificateTrust[])[CertificateTrust.NeedsRenewal, CertificateTrust.Untrusted])
+        {
+            await cluster.CairnAsync("auth", "rotate-ca");
+            await Hang.UntilAsync(async () => (await admin.Auth.GetClientAsync("client.gw")).Certificates[^1].Trust == trust);
+        }
+
         ErrorAssert.Printed(ErrorCode.CertificateUntrusted, (await cluster.TryCairnAsync(listFromAway)).Error, "rejoin");
 
         await cluster.DevAsync("kill", "all");

@@ -53,6 +53,18 @@ public sealed class EntityIdentityTests : IDisposable
     }
 
     [Fact]
+    public void Both_CA_keys_are_readable_if_the_key_file_had_no_final_newline()
+    {
+        string path = Path.Combine(_cluster.Directory, "ca.key");
+        File.WriteAllText(path, File.ReadAllText(path).TrimEnd());
+
+        using ClusterCa next = ClusterCa.CreateSuccessor(_cluster.Directory, Guid.NewGuid(), 1, TimeProvider.System);
+
+        ClusterCa.Open(_cluster.Directory).Dispose();
+        ClusterCa.Open(_cluster.Directory, next.Certificate).Dispose();
+    }
+
+    [Fact]
     public void A_certificate_from_another_CA_is_rejected()
     {
         using TestCluster other = new();

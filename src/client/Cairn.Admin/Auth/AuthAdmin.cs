@@ -3,6 +3,7 @@ using Cairn.Common;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Security;
 using ListCertificatesReply = Cairn.Messaging.Wire.ListCertificatesReply;
 
 namespace Cairn.Admin.Auth;
@@ -168,9 +169,14 @@ public sealed class AuthAdmin
             : _monitors.Time.GetUtcNow().ToUnixTimeMilliseconds() - (await _monitors.GetMonStatAsync(cancellationToken)).ClockMs;
         ILookup<string, JoinTokenInfo> tokens = map.Revocations.JoinTokens.ToLookup(
             static t => t.Entity, t => new JoinTokenInfo(CredentialIds.Format(t.GetId()), t.CreatedBy, t.UntilMs + clockLagMs));
+        ulong[] issuers = map.Revocations.TrustedCas is { } cas
+            ? [.. TrustedCas.From(cas).All.Select(static ca => Credential.GetKeyId(ca.PublicKey))]
+            : [];
         ILookup<string, CertificateInfo> certificates = known.Certificates.ToLookup(static c => c.Entity, c => new CertificateInfo(
             CredentialIds.Format(c.KeyId), c.IssuedUnixMs, c.ExpiresUnixMs, c.Address,
-            map.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId)));
+            map.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId),
+            c.IssuerKeyId == 0 || issuers.Length == 0 || c.IssuerKeyId == issuers[0] ? CertificateTrust.Current
+                : issuers.Contains(c.IssuerKeyId) ? CertificateTrust.NeedsRenewal : CertificateTrust.Untrusted));
         string[] names =
             [ClientCaps.Administrator, .. map.Auth.Keys, .. tokens.Select(static g => g.Key), .. certificates.Select(static g => g.Key)];
         return

@@ -100,7 +100,7 @@ internal static class CaRotation
         return (
             new TrustedCaList { Current = existing.Next, Previous = existing.Current },
             "Step 2 of 3 complete. Running daemons and clients are renewing their certificates. On hosts without a long-running client, "
-            + "run 'cairn auth renew' for each client. Then run this command again.");
+            + "run 'cairn auth renew' for each client; 'cairn auth ls' shows which still need it. Then run this command again.");
     }
 
     private static async Task<TrustedCaList> KeepOnlyCurrentCaAsync(

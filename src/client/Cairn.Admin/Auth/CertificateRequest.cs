@@ -46,7 +46,21 @@ public sealed record ClientInfo(
 /// <summary>A certificate, as of its latest renewal.</summary>
 /// <param name="Id">Identifies its key, so it does not change when the certificate is renewed.</param>
 /// <param name="Address">The address from which it was requested.</param>
-public sealed record CertificateInfo(string Id, long IssuedUnixMs, long ExpiresUnixMs, string Address, bool Revoked);
+public sealed record CertificateInfo(
+    string Id, long IssuedUnixMs, long ExpiresUnixMs, string Address, bool Revoked, CertificateTrust Trust);
+
+/// <summary>Whether the cluster trusts the CA that signed a certificate.</summary>
+public enum CertificateTrust
+{
+    /// <summary>It is the CA that issues certificates now.</summary>
+    Current,
+
+    /// <summary>It is trusted only until the CA rotation in progress ends.</summary>
+    NeedsRenewal,
+
+    /// <summary>A CA rotation has removed it, so the certificate is rejected.</summary>
+    Untrusted,
+}
 
 /// <summary>An unused join token. Its ID is not a secret.</summary>
 public sealed record JoinTokenInfo(string Id, string CreatedBy, long ExpiresUnixMs);

@@ -1,6 +1,7 @@
 using System.Net;
 using Cairn.Admin.Connection;
 using Cairn.Admin.Osds;
+using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting;
 using Cairn.Maps.Commands;
@@ -51,7 +52,9 @@ public sealed class MonitorAdmin
     /// <summary>Removes a monitor, whose daemon then exits.</summary>
     /// <exception cref="AdminException">The remaining monitors would have no quorum.</exception>
     public Task<CommandOutcome> RemoveAsync(string name, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { MonRemove = new() { Name = ParseName(name) } }, cancellationToken);
+        EntityName.TryParse($"mon.{ParseName(name)}", out _) // A join token that was pasted by mistake must not reach a log.
+            ? _monitors.ApplyAsync(new() { MonRemove = new() { Name = ParseName(name) } }, cancellationToken)
+            : throw new AdminException(ErrorCode.InvalidName, "invalid monitor name; see 'cairn mon stat'");
 
     /// <summary>Checks whether monitors, given by name or by host, can be stopped at the same time without losing quorum.</summary>
     public Task<SafetyCheck> CheckOkToStopAsync(IEnumerable<string> names, CancellationToken cancellationToken = default) =>

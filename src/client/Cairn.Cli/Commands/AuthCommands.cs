@@ -161,6 +161,14 @@ internal static class AuthCommands
     }.OfType<string>().Concat(c.Tokens.Select(static t =>
         $"\ttoken {t.Id}: created by {t.CreatedBy}, expires {FormatTimestamp(t.ExpiresUnixMs)}"))
         .Concat(c.Certificates.Select(static k =>
-            $"\tcertificate {k.Id}: {(k.Revoked ? "revoked" : "valid")}, issued {FormatTimestamp(k.IssuedUnixMs)} to "
+            $"\tcertificate {k.Id}: {FormatState(k)}, issued {FormatTimestamp(k.IssuedUnixMs)} to "
             + $"{k.Address}, expires {FormatTimestamp(k.ExpiresUnixMs)}"));
+
+    private static string FormatState(CertificateInfo certificate) => certificate switch
+    {
+        { Revoked: true } => "revoked",
+        { Trust: CertificateTrust.NeedsRenewal } => "needs renewal before the CA rotation ends",
+        { Trust: CertificateTrust.Untrusted } => "rejected (its CA has been removed)",
+        _ => "valid",
+    };
 }

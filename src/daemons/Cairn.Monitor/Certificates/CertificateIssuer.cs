@@ -202,12 +202,15 @@ internal sealed class CertificateIssuer(
         }
     }
 
-    /// <summary>Updates the list of certificates, at most once a day for each, because anyone who has seen one can renew it.</summary>
+    /// <summary>
+    /// Updates the list of certificates, at most once a day for each certificate and CA, because anyone who has seen one can renew it.
+    /// </summary>
     private async Task TryRecordRenewalAsync(CertificateRecord renewed, CancellationToken cancellationToken)
     {
         MonitorState state = feed.State;
-        if (state.ActiveFeatureLevel >= FeatureGates.Administration && renewed.IssuedUnixMs
-            > (state.Certificates.Find(renewed.Entity, renewed.KeyId)?.IssuedUnixMs ?? 0) + TimeSpan.MillisecondsPerDay)
+        CertificateRecord known = state.Certificates.Find(renewed.Entity, renewed.KeyId) ?? new CertificateRecord();
+        if (state.ActiveFeatureLevel >= FeatureGates.Administration
+            && (renewed.IssuerKeyId != known.IssuerKeyId || renewed.IssuedUnixMs > known.IssuedUnixMs + TimeSpan.MillisecondsPerDay))
         {
             try
             {

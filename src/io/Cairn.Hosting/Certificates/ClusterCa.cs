@@ -147,6 +147,7 @@ public sealed class ClusterCa : IDisposable
         Entity = holder.Name.ToString(),
         KeyId = holder.KeyId,
         Generation = holder.Generation,
+        IssuerKeyId = Credential.GetKeyId(Certificate.PublicKey),
         IssuedUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
         ExpiresUnixMs = Math.Min(
             (time.GetUtcNow() + EntityLifetime).ToUnixTimeMilliseconds(),
@@ -202,7 +203,8 @@ public sealed class ClusterCa : IDisposable
     private static ClusterCa Generate(string tlsDirectory, FileMode keyMode, string name, TimeProvider time)
     {
         using ECDsa key = GenerateKey();
-        PemFile.Write(Path.Combine(tlsDirectory, KeyFile), keyMode, key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
+        string separator = keyMode == FileMode.Append ? "\n" : ""; // A file restored by copy and paste may lack its final newline.
+        PemFile.Write(Path.Combine(tlsDirectory, KeyFile), keyMode, $"{separator}{key.ExportPkcs8PrivateKeyPem()}\n", isSecret: true);
         return new ClusterCa(CreateSelfSigned(new X500DistinguishedName($"CN={name}"), key, time));
     }
 
