@@ -139,6 +139,7 @@ public sealed partial record Scenario
             LogTrimBatch = (int)random.NextInRange(1, 5),
             DupsTracked = entries * 3 + 1_000,
             RecoveryChunkBytes = 4 << 10,
+            RecoveryOmapEntries = 3,
             RecoveryMaxActive = (int)random.NextInRange(1, 4),
             MaxBackfillScan = (int)random.NextInRange(2, 8),
             BackfillRetryMs = 2_000,

@@ -57,6 +57,9 @@ public sealed record PgOptions
     /// <summary><c>osd_recovery_max_chunk</c>: the number of bytes of a large object that are pushed at a time.</summary>
     public int RecoveryChunkBytes { get; init; } = 4 << 20;
 
+    /// <summary>The number of omap entries in one push. The default is the total of the doubling batches that they are read in.</summary>
+    public int RecoveryOmapEntries { get; init; } = 511;
+
     /// <summary><c>osd_backfill_scan_max</c>: the number of objects in one digest from a backfill target.</summary>
     public int MaxBackfillScan { get; init; } = 512;
 

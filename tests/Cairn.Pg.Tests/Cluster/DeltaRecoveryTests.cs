@@ -11,6 +11,7 @@ namespace Cairn.Pg.Tests.Cluster;
 public sealed class DeltaRecoveryTests
 {
     private const int Size = 1000;
+    private const int OmapKeys = 3000;
 
     [Theory]
     [InlineData(2)]
@@ -38,6 +39,45 @@ public sealed class DeltaRecoveryTests
         Assert.Equal(353, RestartAndRecover(cluster, 2));
         AssertEqualCopies(cluster);
         Assert.Equal("v"u8.ToArray(), cluster.Osds[2].Store.GetOmap(cluster.Pg, cluster.GetObjectId("a"), "k"));
+    }
+
+    /// <summary>The source is restarted first, so the keys come from its stored log.</summary>
+    [Theory]
+    [InlineData(2, 1)]
+    [InlineData(0, 1)]
+    [InlineData(2, 600)]
+    [InlineData(0, 600)]
+    public void A_replica_that_was_down_receives_only_the_changed_omap_keys(int downOsd, int writes)
+    {
+        TestCluster cluster = CreateClusterWithOmapChanges(downOsd, writes);
+        int source = downOsd == 0 ? 1 : 0;
+        cluster.Down(source, 3 - source - downOsd);
+        cluster.Up(source, [.. Enumerable.Range(0, 3).Where(o => o != downOsd)]);
+        cluster.Run();
+
+        Assert.Equal(2 * writes, RestartAndRecover(cluster, downOsd, static p => (p.Omap?.Count + p.RemovedOmapKeys?.Count) ?? OmapKeys));
+        AssertEqualCopies(cluster);
+    }
+
+    [Fact]
+    public void An_omap_that_was_cleared_is_pushed_in_full()
+    {
+        TestCluster cluster = CreateClusterWithOmapChanges(2, writes: 1);
+        cluster.Execute("a", new OmapClearOp(), CreateOmapSet(0, 600));
+        Assert.Equal(600, RestartAndRecover(cluster, 2, static p => p.Omap!.Count));
+        AssertEqualCopies(cluster);
+    }
+
+    /// <summary>Such a release would replace its omap with the changed keys.</summary>
+    [Theory]
+    [InlineData(2)]
+    [InlineData(0)]
+    public void An_omap_is_sent_in_full_to_a_release_that_knows_no_omap_deltas(int downOsd)
+    {
+        TestCluster cluster = CreateClusterWithOmapChanges(downOsd, writes: 1);
+        cluster.ProtocolVersion = PgProtocol.ClonesFirst;
+        Assert.Equal(OmapKeys, RestartAndRecover(cluster, downOsd, static p => p.Omap!.Count));
+        AssertEqualCopies(cluster);
     }
 
     [Fact]
@@ -330,13 +370,32 @@ public sealed class DeltaRecoveryTests
         return cluster;
     }
 
-    /// <returns>The number of data bytes pushed until the PG is clean.</returns>
-    private static long RestartAndRecover(TestCluster cluster, int osd)
+    /// <summary>Each write adds one key and removes another.</summary>
+    private static TestCluster CreateClusterWithOmapChanges(int downOsd, int writes)
+    {
+        var cluster = new TestCluster(3, 1, new PgOptions(), [0, 1, 2]);
+        cluster.Run();
+        Enumerable.Range(0, OmapKeys / 500).ToList().ForEach(i => cluster.Execute("a", CreateOmapSet(500 * i, 500)));
+        cluster.Down(downOsd, [.. Enumerable.Range(0, 3).Where(o => o != downOsd)]);
+        cluster.Run();
+        for (int i = 0; i < writes; i++)
+        {
+            cluster.Execute("a", CreateOmapSet(OmapKeys + i, 1), new OmapRemoveKeysOp([$"k{3 * i}"]));
+        }
+
+        return cluster;
+    }
+
+    private static OmapSetOp CreateOmapSet(int first, int count) =>
+        new([.. Enumerable.Range(first, count).Select(static i => new KeyValuePair<string, ReadOnlyMemory<byte>>($"k{i}", new byte[1]))]);
+
+    /// <returns>The number of data bytes, or the total of another measure, pushed until the PG is clean.</returns>
+    private static long RestartAndRecover(TestCluster cluster, int osd, Func<Push, long>? measure = null)
     {
         long copied = 0;
         cluster.MessageFilter = (_, _, message) =>
         {
-            copied += message is Push push ? push.DataBytes : 0;
+            copied += message is Push push ? measure?.Invoke(push) ?? push.DataBytes : 0;
             return true;
         };
         cluster.Up(osd, 0, 1, 2);
@@ -349,5 +408,7 @@ public sealed class DeltaRecoveryTests
     {
         Assert.Equal(cluster.GetContent(0), cluster.GetContent(1));
         Assert.Equal(cluster.GetContent(0), cluster.GetContent(2));
+        Assert.Single(cluster.Osds.Select(o => string.Join(
+            ' ', o.Store.GetOmapRange(cluster.Pg, cluster.GetObjectId("a"), null, int.MaxValue).Select(static e => e.Key))).Distinct());
     }
 }

@@ -90,6 +90,9 @@ internal sealed class TestCluster
     /// <summary>Whether messages are encoded as by older releases, which do not include the sender of a request.</summary>
     public bool UsesLegacyProtocol { get; set; }
 
+    /// <summary>The version that all OSDs announce.</summary>
+    public uint ProtocolVersion { get; set; } = PgProtocol.Newest;
+
     public Func<OsdId, OsdId, PgMessage, bool> MessageFilter { get; set; } = static (_, _, _) => true;
 
     public OsdMap Map => _maps[^1];
@@ -126,7 +129,8 @@ internal sealed class TestCluster
             PgMessageCodec.EncodeExtensions(message, details);
         }
 
-        _network.Enqueue((from, to, PgMessageCodec.Decode(header.WrittenSpan, data, details.WrittenSpan)));
+        PgMessage decoded = PgMessageCodec.Decode(header.WrittenSpan, data, details.WrittenSpan);
+        _network.Enqueue((from, to, decoded with { ProtocolVersion = Math.Min(decoded.ProtocolVersion, ProtocolVersion) }));
     }
 
     public void Defer(Action action) => _later.Enqueue(action);

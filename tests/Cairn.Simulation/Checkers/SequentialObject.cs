@@ -64,6 +64,8 @@ public static class SequentialObject
                 return v.Exists ? (OpStatus.Ok, ObjectValue.Absent, null) : (OpStatus.NotFound, v, null);
             case SetXattrOp s:
                 return (OpStatus.Ok, new ObjectValue(true, v.Data, Encoding.UTF8.GetString(s.Value.Span)), null);
+            case OmapSetOp or OmapRemoveKeysOp: // These follow a write. The replicas' omaps are compared with each other.
+                return (OpStatus.Ok, v, null);
             case ReadOp s:
                 return v.Exists ? (OpStatus.Ok, v, Slice(v.Data, s)) : (OpStatus.NotFound, v, null);
             case GetXattrOp:

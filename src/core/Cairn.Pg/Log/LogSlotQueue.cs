@@ -75,6 +75,7 @@ internal sealed class LogSlotQueue
         PgCodec.Write(writer, entry.PriorVersion);
         writer.WriteVarInt(entry.ModifiedUnixMs);
         LogEntryExtensionCodec.Write(writer, entry.Changes);
+        LogEntryExtensionCodec.WriteOmapKeys(writer, entry.Changes);
         _overflowBytes += block.OverflowLength - at;
         Add(new DupEntry(entry.Version, entry.Request, entry.Status), entry.Kind, at);
     }
@@ -85,10 +86,11 @@ internal sealed class LogSlotQueue
         var reader = new ByteReader(GetOverflowBytes(index));
         ObjectId id = PgCodec.ReadObjectId(ref reader);
         Eversion prior = PgCodec.ReadEversion(ref reader);
-        return new LogEntry(slot.Kind, id, slot.Version, prior, slot.Request, reader.ReadVarInt(), slot.Status)
+        LogEntry entry = new(slot.Kind, id, slot.Version, prior, slot.Request, reader.ReadVarInt(), slot.Status)
         {
             Changes = LogEntryExtensionCodec.ReadChanges(ref reader),
         };
+        return LogEntryExtensionCodec.ReadOmapKeys(entry, ref reader);
     }
 
     /// <param name="encodedId">The object id, as encoded by <see cref="PgCodec"/>.</param>

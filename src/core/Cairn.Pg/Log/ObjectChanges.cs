@@ -14,6 +14,9 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
     /// <summary>The maximum number of ranges in a log entry. It is small because an OSD keeps hundreds of thousands of entries.</summary>
     internal const int MaxLoggedRanges = 8;
 
+    /// <summary>The maximum total length of the omap keys in a log entry. It admits any single key.</summary>
+    private const int MaxLoggedKeyChars = 4096;
+
     /// <summary>Everything changed, or the changes are unknown.</summary>
     public static ObjectChanges All { get; } = new([DataRange.All], true, true);
 
@@ -24,6 +27,23 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
     public bool HasXattrs => hasXattrs;
 
     public bool HasOmap => hasOmap;
+
+    /// <summary>
+    /// The omap keys that changed, or null if any may have. They are not sent to peers: an OSD knows them if it has applied the write.
+    /// </summary>
+    public IReadOnlyList<string>? OmapKeys { get; private init; }
+
+    public ObjectChanges WithOmapKeys(IReadOnlyList<string>? keys) =>
+        IsAll || !hasOmap ? this : new ObjectChanges(data, hasXattrs, hasOmap) { OmapKeys = keys };
+
+    /// <summary>Adds the omap keys from the transaction that these changes describe, unless there are too many.</summary>
+    public ObjectChanges WithOmapKeysOf(StoreTransaction changes)
+    {
+        string[] keys = [.. changes.Ops.Select(static op => (op as SetOmap)?.Key ?? (op as RemoveOmap)?.Key).OfType<string>()];
+        bool isKnown =
+            keys.Sum(static k => Math.Max(k.Length, 1)) is > 0 and <= MaxLoggedKeyChars && !changes.Ops.OfType<ClearOmap>().Any();
+        return WithOmapKeys(isKnown ? keys : null);
+    }
 
     /// <summary>Determines what a transaction changes. The transaction must affect a single object.</summary>
     public static ObjectChanges FromTransaction(StoreTransaction changes)
@@ -60,9 +80,10 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
             }
         }
 
-        return union.Build(MaxLoggedRanges);
+        return union.HasOmap ? union.Build(MaxLoggedRanges).WithOmapKeysOf(changes) : union.Build(MaxLoggedRanges);
     }
 
+    /// <summary>Ignores <see cref="OmapKeys"/>, so that a log entry is equal on all OSDs.</summary>
     public bool Equals(ObjectChanges? other) =>
         ReferenceEquals(this, other)
         || (other is { IsAll: false } && !IsAll

@@ -1,9 +1,14 @@
+using Cairn.Objects;
+
 namespace Cairn.Pg.Log;
 
 /// <summary>Computes the union of the parts of one object that several changes touched.</summary>
 internal sealed class ObjectChangesBuilder
 {
     private readonly List<DataRange> _data = [];
+
+    /// <summary>Null once a change with unknown keys has been added.</summary>
+    private List<string>? _omapKeys = [];
 
     public bool HasXattrs { get; set; }
 
@@ -22,6 +27,8 @@ internal sealed class ObjectChangesBuilder
         _data.AddRange(changes.Data);
         HasXattrs |= changes.HasXattrs;
         HasOmap |= changes.HasOmap;
+        _omapKeys = changes is { HasOmap: true, OmapKeys: null } ? null : _omapKeys;
+        _omapKeys?.AddRange(changes.OmapKeys ?? []);
     }
 
     /// <param name="maxRanges">If there are more ranges than this, they are merged into one that covers them all.</param>
@@ -41,6 +48,7 @@ internal sealed class ObjectChangesBuilder
             }
         }
 
-        return new ObjectChanges(joined.Count > maxRanges ? [new DataRange(joined[0].From, joined[^1].To)] : joined, HasXattrs, HasOmap);
+        return new ObjectChanges(joined.Count > maxRanges ? [new DataRange(joined[0].From, joined[^1].To)] : joined, HasXattrs, HasOmap)
+            .WithOmapKeys(_omapKeys is [_, ..] ? [.. _omapKeys.Distinct().Order(Utf8Order.Instance)] : null);
     }
 }

@@ -19,7 +19,7 @@ public abstract record PgMessage
     public required Epoch Epoch { get; init; }
 
     /// <summary>
-    /// The sender's protocol version (see <see cref="PgProtocol"/>), included in peering messages. 0 for an older release.
+    /// The sender's protocol version (see <see cref="PgProtocol"/>), included in peering messages and pulls. 0 for an older release.
     /// </summary>
     public uint ProtocolVersion { get; init; }
 

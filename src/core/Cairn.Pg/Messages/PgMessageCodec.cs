@@ -56,10 +56,8 @@ public static class PgMessageCodec
         else if (message is Push push)
         {
             LogEntryExtensionCodec.Write(writer, push.Extents);
-            if (push.Newest != Eversion.Zero)
-            {
-                PgCodec.Write(writer, push.Newest);
-            }
+            PgCodec.Write(writer, push.Newest);
+            LogEntryExtensionCodec.WriteKeys(writer, push.RemovedOmapKeys);
         }
         else if (log is not null)
         {
@@ -98,7 +96,7 @@ public static class PgMessageCodec
             reader.EnsureFullyConsumed(); // For a RepOp, decoding the transaction has checked this.
         }
 
-        return message is PgNotify or PgActivateAck ? message with { ProtocolVersion = protocolVersion } : message;
+        return message is PgNotify or PgActivateAck or Pull ? message with { ProtocolVersion = protocolVersion } : message;
     }
 
     private static LogSegment? GetLog(PgMessage message) => message switch

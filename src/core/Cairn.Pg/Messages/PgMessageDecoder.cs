@@ -201,6 +201,7 @@ internal static class PgMessageDecoder
     {
         Extents = LogEntryExtensionCodec.ReadRanges(ref details),
         Newest = details.Remaining > 0 ? PgCodec.ReadEversion(ref details) : Eversion.Zero,
+        RemovedOmapKeys = LogEntryExtensionCodec.ReadKeys(ref details),
     };
 
     private static PushedClone ReadCloneInfo(ref ByteReader reader)
@@ -245,6 +246,7 @@ internal static class PgMessageDecoder
         return new TransferCursor(offset, (flags & 1) != 0, (flags & 2) != 0 ? reader.ReadString() : null)
         {
             Snapshot = (flags & 4) != 0 ? unchecked(reader.ReadVarUInt() - 1) : 0,
+            OmapKeysDone = (flags & 8) != 0 ? reader.ReadCount(int.MaxValue) : 0,
         };
     }
 

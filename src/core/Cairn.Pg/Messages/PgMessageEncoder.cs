@@ -303,7 +303,8 @@ internal static class PgMessageEncoder
     private static void Write(ByteWriter writer, TransferCursor cursor)
     {
         writer.WriteVarUInt(cursor.DataOffset);
-        writer.WriteByte((byte)((cursor.DataDone ? 1 : 0) | (cursor.OmapAfter is null ? 0 : 2) | (cursor.Snapshot == 0 ? 0 : 4)));
+        writer.WriteByte((byte)((cursor.DataDone ? 1 : 0) | (cursor.OmapAfter is null ? 0 : 2) | (cursor.Snapshot == 0 ? 0 : 4)
+            | (cursor.OmapKeysDone == 0 ? 0 : 8)));
         if (cursor.OmapAfter is { } after)
         {
             writer.WriteString(after);
@@ -312,6 +313,11 @@ internal static class PgMessageEncoder
         if (cursor.Snapshot != 0)
         {
             writer.WriteVarUInt(unchecked(cursor.Snapshot + 1));
+        }
+
+        if (cursor.OmapKeysDone != 0)
+        {
+            writer.WriteVarUInt((ulong)cursor.OmapKeysDone);
         }
     }
 

@@ -18,5 +18,8 @@ public static class PgProtocol
     /// <summary>A replica can be sent an object's clones ahead of its head (<see cref="Push.Newest"/>).</summary>
     public const uint ClonesFirst = 3;
 
-    public const uint Newest = ClonesFirst;
+    /// <summary>A replica can be sent only the omap keys that changed (<see cref="Push.RemovedOmapKeys"/>).</summary>
+    public const uint OmapDelta = 4;
+
+    public const uint Newest = OmapDelta;
 }

@@ -11,6 +11,9 @@ public sealed record TransferCursor(ulong DataOffset, bool DataDone, string? Oma
 
     /// <summary>The snapshot id of the clone or head that is being transferred. At the start it is 0, which means the oldest.</summary>
     public ulong Snapshot { get; init; }
+
+    /// <summary>If only the changed omap keys are sent, how many of them have been.</summary>
+    public int OmapKeysDone { get; init; }
 }
 
 /// <summary>
@@ -60,6 +63,9 @@ public sealed record Push(
     /// push atomically.
     /// </summary>
     public Eversion Since { get; init; }
+
+    /// <summary>If not null, the receiver keeps its omap, sets the entries in <see cref="Omap"/>, and removes these keys.</summary>
+    public IReadOnlyList<string>? RemovedOmapKeys { get; init; }
 
     /// <summary>Null if snapshots do not affect the object.</summary>
     public PushedClone? CloneInfo { get; init; }

@@ -25,15 +25,12 @@ internal static class ClonePushBuilder
 
     /// <param name="snapshotId">The snapshot id under which the receiver stores the clone.</param>
     /// <param name="isLast">Whether this is the last chunk of the entire transfer.</param>
-    /// <returns>Null if the push needs no snapshot fields.</returns>
-    public static PushedClone? GetCloneInfo(PgContext pg, (ObjectId Id, ObjectStat Stat) state, ulong snapshotId, bool isLast) =>
-        state.Stat.HasSnapshotHistory || !isLast ? new PushedClone(
-            snapshotId,
-            state.Stat.Version,
-            state.Stat.Since,
-            state.Stat.IsWhiteout,
-            isLast ? [.. ListCloneChain(pg, state.Id).Skip(1).Select(static s => s.Id.Snapshot)] : [])
-        : null;
+    public static PushedClone GetCloneInfo(PgContext pg, (ObjectId Id, ObjectStat Stat) state, ulong snapshotId, bool isLast) => new(
+        snapshotId,
+        state.Stat.Version,
+        state.Stat.Since,
+        state.Stat.IsWhiteout,
+        isLast ? [.. ListCloneChain(pg, state.Id).Skip(1).Select(static s => s.Id.Snapshot)] : []);
 
     /// <summary>
     /// Returns the newest clone, if a replica is missing too many clones to block writes until it has them all. Clones are immutable, so
@@ -59,13 +56,13 @@ internal static class ClonePushBuilder
         return next != Eversion.Zero && !pg.Log.GetChangesBetween(id, since, next).IsAll;
     }
 
-    /// <param name="since">The version that the receiver has; zero if it has none.</param>
     /// <param name="newest">
     /// The clone or head that the receiver ends up with as its head. It is sent as the head even if it is a clone here.
     /// </param>
     public static void Build(
-        PgContext pg, ObjectId id, Eversion since, TransferCursor from, Action<Push?, string> callback, ulong newest = ObjectId.Head)
+        PgContext pg, ObjectId id, DeltaBase basis, TransferCursor from, Action<Push?, string> callback, ulong newest = ObjectId.Head)
     {
+        Eversion since = basis.Version;
         (ObjectId Id, ObjectStat Stat)[] states = [.. ListCloneChain(pg, id.AtSnapshot(newest)).Reverse()];
         if (states.Length == 0 || pg.Missing.Contains(id))
         {
@@ -91,7 +88,7 @@ internal static class ClonePushBuilder
         (ObjectId Id, ObjectStat Stat) state = states[at];
         ulong snapshotId = GetSnapshotId(at);
         (ObjectId Id, ObjectStat Stat)? older = at > 0 ? states[at - 1] : null;
-        ObjectChanges changes = GetChanges(pg, id, state, older, since);
+        ObjectChanges changes = GetChanges(pg, id, state, older, basis with { Version = since });
         (DataRange[] parts, ulong end) = from.DataDone
             ? ([], from.DataOffset)
             : GetNextChunkRanges(pg, changes, state.Stat.Size, from.DataOffset);
@@ -103,17 +100,17 @@ internal static class ClonePushBuilder
             bool isFirst = from is { DataDone: false, DataOffset: 0 };
             bool isDataDone = end == state.Stat.Size;
             var xattrs = isFirst && changes.HasXattrs ? pg.Catalog.GetXattrs(pg.Id, state.Id) : null;
-            List<KeyValuePair<string, byte[]>>? omap = isDataDone && changes.HasOmap ? [] : null;
-            bool isOmapDone = omap is null || PushBuilder.FillOmapBatch(OmapReader.Read(pg, state.Id, from.OmapAfter), xattrs ?? [], omap);
-            TransferCursor? next = !isDataDone ? new TransferCursor(end, false, null) { Snapshot = snapshotId }
-                : !isOmapDone ? new TransferCursor(end, true, omap!.Count > 0 ? omap[^1].Key : from.OmapAfter) { Snapshot = snapshotId }
-                : at + 1 < states.Length ? new TransferCursor(0, false, null) { Snapshot = GetSnapshotId(at + 1) }
-                : null;
-            return new Push(id, states[^1].Stat.Version, state.Stat.ModifiedUnixMs, state.Stat.Size, from, next, data, xattrs, omap)
+            TransferCursor reached = new(end, isDataDone, from.OmapAfter) { Snapshot = snapshotId, OmapKeysDone = from.OmapKeysDone };
+            OmapBatch? omap = isDataDone && changes.HasOmap ? OmapBatch.Read(pg, state.Id, changes.OmapKeys, xattrs, reached) : null;
+            TransferCursor? next = !isDataDone ? reached
+                : omap?.Next ?? (at + 1 < states.Length ? TransferCursor.Start with { Snapshot = GetSnapshotId(at + 1) } : null);
+            return new Push(
+                id, states[^1].Stat.Version, state.Stat.ModifiedUnixMs, state.Stat.Size, from, next, data, xattrs, omap?.Entries)
             {
                 Pg = pg.Id,
                 Epoch = pg.Map.Epoch,
                 Since = since,
+                RemovedOmapKeys = omap?.RemovedKeys,
                 CloneInfo = GetCloneInfo(pg, state, snapshotId, isLast: next is null),
                 Extents = PushExtentMapper.FindDataExtents(pg, state.Id, data),
                 Newest = newest != ObjectId.Head && pg.Catalog.TryStat(pg.Id, id, out ObjectStat head) ? head.Version : Eversion.Zero,
@@ -132,11 +129,11 @@ internal static class ClonePushBuilder
     /// with.
     /// </summary>
     private static ObjectChanges GetChanges(
-        PgContext pg, ObjectId id, (ObjectId Id, ObjectStat Stat) state, (ObjectId Id, ObjectStat Stat)? older, Eversion since)
+        PgContext pg, ObjectId id, (ObjectId Id, ObjectStat Stat) state, (ObjectId Id, ObjectStat Stat)? older, DeltaBase since)
     {
-        if (since != Eversion.Zero && (older is null || older.Value.Stat.Version < since))
+        if (since.Version != Eversion.Zero && (older is null || older.Value.Stat.Version < since.Version))
         {
-            return pg.Log.GetChangesBetween(id, since, state.Stat.Version);
+            return since.GetChanges(pg, id, since.Version, state.Stat.Version);
         }
 
         if (older is not { } before)
@@ -145,7 +142,9 @@ internal static class ClonePushBuilder
         }
 
         IEnumerable<StoredRange> differences = ObjectCloneQuery.ListChangesSinceClone(pg.Catalog, pg.Id, before, state.Stat);
-        return new ObjectChanges([.. differences.Select(static r => new DataRange(r.Offset, r.End))], hasXattrs: true, hasOmap: true);
+        ObjectChanges logged = since.GetChanges(pg, id, before.Stat.Version, state.Stat.Version);
+        return new ObjectChanges([.. differences.Select(static r => new DataRange(r.Offset, r.End))], hasXattrs: true, hasOmap: true)
+            .WithOmapKeys(logged.HasOmap ? logged.OmapKeys : since.ProtocolVersion >= PgProtocol.OmapDelta ? [] : null);
     }
 
     /// <summary>Takes as many changed ranges as fit in one chunk, starting at an offset.</summary>

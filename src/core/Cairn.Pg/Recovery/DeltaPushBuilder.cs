@@ -2,7 +2,6 @@ using Cairn.Objects;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
-using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Recovery;
 
@@ -34,24 +33,23 @@ internal static class DeltaPushBuilder
         return true;
     }
 
-    /// <param name="since">The version that the receiver has; zero if it has none.</param>
     /// <param name="ahead">The data that was read ahead. Only later changes are read now, and the receiver applies them on top.</param>
     /// <param name="callback">Receives the push, or null and the reason why the data cannot be read.</param>
     /// <returns>False if the changes are unknown or too large.</returns>
     public static bool TryBuild(
-        PgContext pg, ObjectId id, ObjectStat stat, Eversion since, ReadAhead? ahead, Action<Push?, string> callback)
+        PgContext pg, ObjectId id, ObjectStat stat, DeltaBase basis, ReadAhead? ahead, Action<Push?, string> callback)
     {
-        ObjectChanges changes = since == Eversion.Zero || ClonePushBuilder.HasClonesSince(pg, id, stat, since)
-            ? ObjectChanges.All
-            : pg.Log.GetChangesBetween(id, since, stat.Version);
+        Eversion since = basis.Version;
+        ObjectChanges changes =
+            ClonePushBuilder.HasClonesSince(pg, id, stat, since) ? ObjectChanges.All : basis.GetChanges(pg, id, since, stat.Version);
         if (changes.IsAll || FindChangedRanges(pg, id, stat, ahead?.Version ?? since, ahead?.Size ?? DataRange.Unbounded) is not { } parts)
         {
             return false;
         }
 
         var xattrs = changes.HasXattrs ? pg.Catalog.GetXattrs(pg.Id, id) : null;
-        List<KeyValuePair<string, byte[]>>? omap = changes.HasOmap ? [] : null;
-        if (omap is not null && !PushBuilder.FillOmapBatch(OmapReader.Read(pg, id, after: null), xattrs ?? [], omap))
+        OmapBatch? omap = changes.HasOmap ? OmapBatch.Read(pg, id, changes.OmapKeys, xattrs, TransferCursor.Start) : null;
+        if (omap?.Next is not null)
         {
             return false;
         }
@@ -61,12 +59,13 @@ internal static class DeltaPushBuilder
         return true;
 
         Push CreatePush(IReadOnlyList<DataPart> data) =>
-            new(id, stat.Version, stat.ModifiedUnixMs, stat.Size, TransferCursor.Start, null, data, xattrs, omap)
+            new(id, stat.Version, stat.ModifiedUnixMs, stat.Size, TransferCursor.Start, null, data, xattrs, omap?.Entries)
             {
                 Pg = pg.Id,
                 Epoch = pg.Map.Epoch,
                 Since = since,
-                CloneInfo = ClonePushBuilder.GetCloneInfo(pg, (id, stat), ObjectId.Head, isLast: true),
+                RemovedOmapKeys = omap?.RemovedKeys,
+                CloneInfo = stat.HasSnapshotHistory ? ClonePushBuilder.GetCloneInfo(pg, (id, stat), ObjectId.Head, isLast: true) : null,
                 Extents = PushExtentMapper.FindDataExtents(pg, id, data),
             };
     }

@@ -1,23 +1,18 @@
 using Cairn.Objects;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Messages;
-using Cairn.Pg.Ops;
-using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Recovery;
 
 /// <summary>Splits an object into pushes: first its data, one chunk at a time, then its omap, one batch at a time.</summary>
 internal static class PushBuilder
 {
-    /// <summary>One less than a power of two, so that it is the exact total of the doubling batches in which the omap is read.</summary>
-    private const int MaxOmapEntries = 511;
-
     /// <summary>Reads the data for one chunk and builds the push.</summary>
-    /// <param name="since">The version that the receiver has, so that later changes are enough; zero if it has none.</param>
     /// <param name="ahead">The part of those changes that was read ahead.</param>
     /// <param name="callback">Receives the push, or null and the reason why it cannot be built.</param>
     public static void Build(
-        PgContext pg, ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback)
+        PgContext pg, ObjectId id, Eversion version, DeltaBase since, ReadAhead? ahead, TransferCursor from,
+        Action<Push?, string> callback)
     {
         if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || stat.Version != version || pg.Missing.Contains(id))
         {
@@ -30,7 +25,9 @@ internal static class PushBuilder
             return;
         }
 
-        if (stat.HasSnapshotHistory)
+        // Only the pushes for clones can spread changes over several chunks, which many changed omap keys need.
+        if (stat.HasSnapshotHistory || from.Snapshot != 0
+            || (from == TransferCursor.Start && since.GetChanges(pg, id, since.Version, version).OmapKeys is not null))
         {
             ClonePushBuilder.Build(pg, id, since, from, callback);
             return;
@@ -62,48 +59,14 @@ internal static class PushBuilder
         ulong end = from.DataOffset + (ulong)data.Length;
         bool dataDone = from.DataDone || end >= stat.Size;
         IReadOnlyList<KeyValuePair<string, byte[]>> xattrs = from == TransferCursor.Start ? pg.Catalog.GetXattrs(pg.Id, id) : [];
-        var omap = new List<KeyValuePair<string, byte[]>>();
-        bool omapDone = dataDone && FillOmapBatch(OmapReader.Read(pg, id, from.OmapAfter), xattrs, omap);
-        TransferCursor? next = !dataDone ? new TransferCursor(end, false, null)
-            : !omapDone ? new TransferCursor(end, true, omap.Count > 0 ? omap[^1].Key : from.OmapAfter)
-            : null;
+        OmapBatch? omap = dataDone ? OmapBatch.Read(pg, id, null, xattrs, new TransferCursor(end, true, from.OmapAfter)) : null;
+        TransferCursor? next = omap is null ? new TransferCursor(end, false, null) : omap.Next;
         DataPart[] parts = data.IsEmpty ? [] : [new DataPart(from.DataOffset, data)];
-        return new Push(id, stat.Version, stat.ModifiedUnixMs, stat.Size, from, next, parts, xattrs, omap)
+        return new Push(id, stat.Version, stat.ModifiedUnixMs, stat.Size, from, next, parts, xattrs, omap?.Entries ?? [])
         {
             Pg = pg.Id,
             Epoch = pg.Map.Epoch,
             Extents = PushExtentMapper.FindDataExtents(pg, id, parts),
         };
     }
-
-    /// <summary>
-    /// Takes as many omap entries as fit in one store transaction together with the xattrs. Without xattrs it takes at least one, to
-    /// guarantee progress.
-    /// </summary>
-    /// <returns>Whether all entries were taken.</returns>
-    public static bool FillOmapBatch(
-        IEnumerable<KeyValuePair<string, byte[]>> omap, IReadOnlyList<KeyValuePair<string, byte[]>> xattrs,
-        List<KeyValuePair<string, byte[]>> taken)
-    {
-        long bytes = xattrs.Sum(GetEntryBytes);
-        foreach (KeyValuePair<string, byte[]> entry in omap)
-        {
-            bytes += GetEntryBytes(entry);
-            bool isFirst = taken.Count == 0 && xattrs.Count == 0;
-            if (bytes > ObjectLimits.MaxAttributeBytes && !isFirst)
-            {
-                return false;
-            }
-
-            taken.Add(entry);
-            if (taken.Count == MaxOmapEntries)
-            {
-                return false;
-            }
-        }
-
-        return true;
-    }
-
-    private static long GetEntryBytes(KeyValuePair<string, byte[]> entry) => StepValidator.GetAttributeBytes(entry.Key, entry.Value.Length);
 }

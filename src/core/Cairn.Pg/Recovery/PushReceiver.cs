@@ -106,7 +106,7 @@ internal sealed class PushReceiver(PgContext pg)
             transaction.Add(new ClearXattrs(push.Object));
         }
 
-        if (isOverwrite && push.Omap is not null && push.From.OmapAfter is null)
+        if (isOverwrite && push is { Omap: not null, RemovedOmapKeys: null } && push.From.OmapAfter is null)
         {
             transaction.Add(new ClearOmap(push.Object));
         }
@@ -129,6 +129,11 @@ internal sealed class PushReceiver(PgContext pg)
         foreach (var (key, value) in push.Omap ?? [])
         {
             transaction.Add(new SetOmap(push.Object, key, value));
+        }
+
+        foreach (string key in push.RemovedOmapKeys ?? [])
+        {
+            transaction.Add(new RemoveOmap(push.Object, key));
         }
     }
 

@@ -180,7 +180,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
-        PushBuilder.Build(pg, pull.Object, pull.Version, pull.Since, null, pull.From, (push, error) =>
+        PushBuilder.Build(pg, pull.Object, pull.Version, new DeltaBase(pull.Since, pull.ProtocolVersion), null, pull.From, (push, error) =>
         {
             _pullsInProgress.Remove((pull.Object, pull.From));
             pg.Send(from, push is not null ? push : new PullRefused(pull.Object, pull.Version, error) { Pg = pg.Id, Epoch = pg.Map.Epoch });
@@ -339,13 +339,14 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     {
         push.SentAtMs = long.MaxValue; // Do not time out while waiting for the disk: a second read would only slow it down further.
         TransferCursor from = push.From;
+        DeltaBase since = new(push.Since, push.Targets.Min(o => pg.Peers[o].ProtocolVersion));
         if (push.NewestClone is { } newest)
         {
-            ClonePushBuilder.Build(pg, push.Object, push.Since, from, OnBuilt, newest);
+            ClonePushBuilder.Build(pg, push.Object, since, from, OnBuilt, newest);
         }
         else
         {
-            PushBuilder.Build(pg, push.Object, push.Version, push.Since, push.ReadAhead, from, OnBuilt);
+            PushBuilder.Build(pg, push.Object, push.Version, since, push.ReadAhead, from, OnBuilt);
         }
 
         void OnBuilt(Push? chunk, string error)

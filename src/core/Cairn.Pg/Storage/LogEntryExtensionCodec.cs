@@ -42,6 +42,40 @@ internal static class LogEntryExtensionCodec
         Write(writer, changes.Data);
     }
 
+    /// <summary>Writes <see cref="ObjectChanges.OmapKeys"/>, which only the local log has.</summary>
+    public static void WriteOmapKeys(ByteWriter writer, ObjectChanges changes)
+    {
+        if (changes is { IsAll: false, HasOmap: true })
+        {
+            WriteKeys(writer, changes.OmapKeys);
+        }
+    }
+
+    public static LogEntry ReadOmapKeys(LogEntry entry, ref ByteReader reader) => entry.Changes is { IsAll: false, HasOmap: true }
+        ? entry with { Changes = entry.Changes.WithOmapKeys(ReadKeys(ref reader)) }
+        : entry;
+
+    public static void WriteKeys(ByteWriter writer, IReadOnlyList<string>? keys)
+    {
+        writer.WriteVarUInt(keys is null ? 0 : (ulong)keys.Count + 1);
+        foreach (string key in keys ?? [])
+        {
+            writer.WriteString(key);
+        }
+    }
+
+    /// <returns>Null if that was written, or if an older release wrote nothing.</returns>
+    public static string[]? ReadKeys(ref ByteReader reader)
+    {
+        string[]? keys = reader.Remaining > 0 && reader.ReadCount(MaxRanges) is > 0 and var count ? new string[count - 1] : null;
+        for (int i = 0; i < keys?.Length; i++)
+        {
+            keys[i] = reader.ReadString();
+        }
+
+        return keys;
+    }
+
     /// <param name="ranges">The ranges, sorted and disjoint.</param>
     public static void Write(ByteWriter writer, IReadOnlyList<DataRange> ranges)
     {

@@ -62,6 +62,7 @@ internal static class PgStorage
         Write(writer, info);
         PgCodec.Write(writer, entry);
         LogEntryExtensionCodec.Write(writer, entry);
+        LogEntryExtensionCodec.WriteOmapKeys(writer, entry.Changes);
         transaction.Add(new SetLog(entry.Version, buffer.WrittenSpan.ToArray()));
     }
 
@@ -72,6 +73,7 @@ internal static class PgStorage
         writer.WriteByte(EntryTag);
         PgCodec.Write(writer, entry);
         LogEntryExtensionCodec.Write(writer, entry);
+        LogEntryExtensionCodec.WriteOmapKeys(writer, entry.Changes);
         transaction.Add(new SetLog(entry.Version, buffer.WrittenSpan.ToArray()));
     }
 
@@ -334,11 +336,11 @@ internal static class PgStorage
 
                     break;
                 case EntryTag:
-                    log.Add(LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref reader));
+                    log.Add(ReadLogEntry(ref reader));
                     break;
                 case WrittenTag:
                     FastInfo info = ReadFastInfo(ref reader);
-                    log.AddWriteEntry(LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref reader), info);
+                    log.AddWriteEntry(ReadLogEntry(ref reader), info);
                     break;
                 case var tag:
                     throw new MalformedDataException($"pg {pg} has a log entry of unknown type {tag}");
@@ -373,4 +375,7 @@ internal static class PgStorage
         scratch.ResetWrittenCount();
         return scratch;
     }
+
+    private static LogEntry ReadLogEntry(ref ByteReader reader) => LogEntryExtensionCodec.ReadOmapKeys(
+        LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref reader), ref reader);
 }

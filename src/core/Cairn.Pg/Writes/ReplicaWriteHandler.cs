@@ -48,7 +48,9 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
             return; // An earlier write was lost. The primary will resend all of them in order.
         }
 
-        LogEntry entry = message.Entry;
+        LogEntry entry = message.Entry.Changes is { IsAll: false, HasOmap: true } changes
+            ? message.Entry with { Changes = changes.WithOmapKeysOf(message.Transaction) }
+            : message.Entry;
         bool isDeferred = message.Have is not null || !pg.LastBackfill.Covers(entry.Object);
         Invariant.Require(!message.LogOnly || isDeferred,
             $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica");
