@@ -10,6 +10,7 @@ using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
+using Cairn.Pg.Stats;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg;
@@ -20,8 +21,6 @@ namespace Cairn.Pg;
 /// </summary>
 internal abstract class PgContext
 {
-    private const int RecountBatch = 1024;
-
     /// <summary>This is well below the minimum of 500 epochs that monitors retain.</summary>
     private const uint SaveIntervalEpochs = 64;
 
@@ -93,6 +92,12 @@ internal abstract class PgContext
 
     /// <summary>The number of objects in the PG, including those missing here.</summary>
     public long ObjectCount { get; set; }
+
+    /// <summary>The primary's recount (see <see cref="PgHistory.MustRecount"/>), or null. It starts again after any recovery.</summary>
+    public StatsRecount? Recount { get; set; }
+
+    /// <summary>On a replica, the <see cref="Messages.PgProtocol"/> version of the primary that activated it.</summary>
+    public uint PrimaryProtocolVersion { get; set; }
 
     public long Bytes { get; set; }
 
@@ -351,21 +356,6 @@ internal abstract class PgContext
         LastBackfill = BackfillCursor.Start;
         ObjectCount = 0;
         Bytes = 0;
-    }
-
-    public void RecomputeStats()
-    {
-        (ObjectCount, Bytes) = (0, 0);
-        IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch;
-        ObjectId? after = null;
-        do
-        {
-            batch = Catalog.ListObjects(Id, after, RecountBatch);
-            ObjectCount += batch.Count(static o => !o.Stat.IsWhiteout);
-            Bytes += batch.Sum(static o => (long)o.Stat.Size);
-            after = batch.Count > 0 ? batch[^1].Id : after;
-        }
-        while (batch.Count == RecountBatch);
     }
 
     /// <summary>Sets the missing set and counts that remain with this PG after a split.</summary>

@@ -177,9 +177,11 @@ internal sealed class PgCore : PgContext, IWriteObserver
         if (History.LastIntervalClean == Interval.Since)
         {
             PastIntervals = PastIntervals.None;
-            if (mustRecount)
+
+            // A primary of an older release does not send its new counts.
+            StatsRecount recount = new(this);
+            while (mustRecount && PrimaryProtocolVersion < PgProtocol.ReplicatedRecount && !recount.Step())
             {
-                RecomputeStats();
             }
         }
 

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Info;
 using Cairn.Pg.Storage;
@@ -7,6 +8,31 @@ namespace Cairn.Pg.Tests.Cluster;
 
 public sealed class ObjectCountTests
 {
+    /// <summary>A PG may have millions of objects, and its shard serves nothing else during one input.</summary>
+    [Fact]
+    public void A_split_is_counted_in_steps_while_writes_continue()
+    {
+        const int Objects = 6000;
+        var cluster = new TestCluster(3, 0, 1, 2);
+        cluster.Run();
+        Enumerable.Range(0, Objects).ToList().ForEach(i => cluster.Write($"o{i}", "x"));
+        int writes = 0;
+        cluster.Osds[0].AfterInput = () =>
+        {
+            if (cluster.Osds[0][cluster.Pg].Core.Recount is { IsDone: false } && writes == 0)
+            {
+                writes = 200;
+                Enumerable.Range(0, writes).ToList().ForEach(i => cluster.Defer(() => cluster.Submit($"o{i}", new AppendOp(new byte[1]))));
+            }
+        };
+
+        cluster.AdvanceMap(change: static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = 2, PgpNum = 1 }) });
+        cluster.RunFor(10_000);
+
+        Assert.All(cluster.Osds, static osd => Assert.Equal(Objects, osd.Pgs.Values.Sum(static p => p.Info.ObjectCount)));
+        Assert.All(cluster.Osds, static osd => Assert.Equal(Objects + 200, osd.Pgs.Values.Sum(static p => p.Info.Bytes)));
+    }
+
     /// <summary>
     /// After a split, only the old primary, which was behind on its maps, saw the PG clean and recounted. The replicas that accepted writes
     /// in the meantime have their own counts, without the sizes of the objects that were missing at the split.

@@ -28,6 +28,8 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
 
     public bool IsAlive { get; private set; } = true;
 
+    public Action? AfterInput { get; set; }
+
     /// <summary>While true, the disk completes no writes.</summary>
     public bool DiskStalled { get; set; }
 
@@ -82,6 +84,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
 
         group.Handle(input, Now, _effects);
         ExecuteEffects(pg);
+        AfterInput?.Invoke();
     }
 
     /// <summary>Returns the time of the PG's next scheduled tick.</summary>

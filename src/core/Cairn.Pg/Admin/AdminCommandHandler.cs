@@ -70,6 +70,7 @@ internal sealed class AdminCommandHandler(
             }
         }
 
+        pg.Recount = null;
         writeReplicator.DeferCleanUntilCommitted(pg.Log.Head);
         pg.LogEvent(PgEventLevel.Warning, $"marked {unfound.Length} unfound object(s) as lost ({(delete ? "delete" : "revert")})");
         pg.ReevaluateRecovery();

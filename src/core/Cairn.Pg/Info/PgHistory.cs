@@ -35,7 +35,7 @@ public sealed record PgHistory
     public Epoch LastEpochMiscounted { get; init; }
 
     /// <summary>
-    /// Whether the stats must be recounted when the PG next becomes clean. A split cannot determine the sizes of missing objects, and the
+    /// Whether the stats must be recounted when the PG next becomes clean. A split only estimates them, and the
     /// sizes of unfound objects that were marked lost are unknown (this may happen in the same epoch in which the PG was last clean).
     /// </summary>
     public bool MustRecount =>

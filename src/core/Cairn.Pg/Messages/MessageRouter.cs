@@ -69,6 +69,7 @@ internal sealed class MessageRouter(PgCore pg)
                 pg.State.OnLogReply(from, log);
                 break;
             case PgActivate activate:
+                pg.PrimaryProtocolVersion = from == pg.Interval.Primary ? activate.ProtocolVersion : pg.PrimaryProtocolVersion;
                 pg.State.OnActivate(from, activate);
                 break;
             case PgActivateAck ack when pg.IsPrimary:

@@ -96,7 +96,7 @@ public static class PgMessageCodec
             reader.EnsureFullyConsumed(); // For a RepOp, decoding the transaction has checked this.
         }
 
-        return message is PgNotify or PgActivateAck or Pull ? message with { ProtocolVersion = protocolVersion } : message;
+        return message is PgNotify or PgActivate or PgActivateAck or Pull ? message with { ProtocolVersion = protocolVersion } : message;
     }
 
     private static LogSegment? GetLog(PgMessage message) => message switch

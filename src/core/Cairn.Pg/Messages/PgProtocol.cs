@@ -21,5 +21,8 @@ public static class PgProtocol
     /// <summary>A replica can be sent only the omap keys that changed (<see cref="Push.RemovedOmapKeys"/>).</summary>
     public const uint OmapDelta = 4;
 
-    public const uint Newest = OmapDelta;
+    /// <summary>After a recount, the primary sends the new counts with a log entry, so the replicas need not count.</summary>
+    public const uint ReplicatedRecount = 5;
+
+    public const uint Newest = ReplicatedRecount;
 }

@@ -1,11 +1,14 @@
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Objects.Transactions;
 using Cairn.Pg.Backfill;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Leases;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Scrub;
+using Cairn.Pg.Stats;
 using Cairn.Pg.Writes;
 
 namespace Cairn.Pg.RecoveryControl;
@@ -29,17 +32,13 @@ internal sealed class CleanStateTracker(
             return false;
         }
 
-        if (pg.History.MustRecount)
+        if (pg.History.MustRecount && pg.Recount is not { IsDone: true })
         {
-            if (writeReplicator.LastWriteInput == pg.InputSerial)
-            {
-                pg.WakeAt(pg.NowMs); // The write is not visible in the catalog yet.
-                return false;
-            }
-
-            pg.RecomputeStats();
+            ContinueRecount();
+            return false;
         }
 
+        pg.Recount = null;
         pg.IsClean = true;
         pg.History = pg.History with { LastEpochClean = pg.Map.Epoch, LastIntervalClean = pg.Interval.Since };
         pg.PastIntervals = PastIntervals.None;
@@ -67,6 +66,22 @@ internal sealed class CleanStateTracker(
             pg.Send(osd, new PgRemove { Pg = pg.Id, Epoch = pg.Map.Epoch });
             pg.Peers.Remove(osd);
         }
+    }
+
+    private void ContinueRecount()
+    {
+        // A write of this input is not visible in the catalog yet.
+        if (writeReplicator.LastWriteInput == pg.InputSerial || !(pg.Recount ??= new StatsRecount(pg)).Step())
+        {
+            pg.WakeAt(pg.NowMs);
+            return;
+        }
+
+        // Every write carries the counts to the replicas.
+        LogEntry entry = new(
+            LogEntryKind.Noop, new ObjectId(pg.Id.Pool, "", "recount"), writeReplicator.NextVersion, default, default, pg.Now.UnixMs);
+        writeReplicator.DeferCleanUntilCommitted(entry.Version);
+        writeReplicator.SubmitInternal(entry, new StoreTransaction(), objectDelta: 0, byteDelta: 0);
     }
 
     private bool IsFullyReplicated() =>

@@ -81,6 +81,7 @@ internal sealed class RecoveryCoordinator
         _scheduler.EndInterval();
         _backfills.EndInterval();
         _pg.IsClean = false;
+        _pg.Recount = null;
         Work = RecoveryPhase.None;
         IsTooFull = false;
         IsWaitingForUnfound = false;
@@ -178,6 +179,7 @@ internal sealed class RecoveryCoordinator
         {
             _pg.MarkStatsDirty();
             _reservations.Release();
+            _pg.Recount = null;
             Work = work;
             _backfills.Pause();
         }

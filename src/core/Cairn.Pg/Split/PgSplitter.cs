@@ -22,13 +22,13 @@ namespace Cairn.Pg.Split;
 /// </remarks>
 internal static class PgSplitter
 {
-    private const int ListBatch = 1024;
-
     public static ImmutableArray<PgCore> Split(PgCore parent, IReadOnlyList<PgId> children)
     {
         uint pgNum = parent.Pool.PgNum;
         uint mask = ObjectHash.GetPgNumMask(pgNum);
-        var (counts, bytes) = CountObjects(parent, pgNum, mask);
+
+        // Counting would take time in proportion to the PG. These estimates add up, and are replaced before the PGs become clean.
+        (long count, long bytes) = (parent.ObjectCount / (children.Count + 1), parent.Bytes / (children.Count + 1));
         parent.History = parent.History with { LastEpochSplit = parent.Map.Epoch };
 
         var cores = ImmutableArray.CreateBuilder<PgCore>();
@@ -38,8 +38,7 @@ internal static class PgSplitter
         foreach (PgId child in children)
         {
             bool BelongsToChild(ObjectId id) => ObjectHash.StableMod(id.Hash, pgNum, mask) == child.Seed;
-            PgCore core = CreateChild(
-                parent, child, BelongsToChild, counts.GetValueOrDefault(child.Seed), bytes.GetValueOrDefault(child.Seed));
+            PgCore core = CreateChild(parent, child, BelongsToChild, count, bytes);
             cores.Add(core);
             parent.Durability.PersistToChild(BuildChildTransaction(parent, core), child, () =>
             {
@@ -53,8 +52,8 @@ internal static class PgSplitter
 
         parent.ApplySplit(
             new MissingSet(parent.Missing.Items.Where(m => ObjectHash.StableMod(m.Object.Hash, pgNum, mask) == parent.Id.Seed)),
-            counts.GetValueOrDefault(parent.Id.Seed),
-            bytes.GetValueOrDefault(parent.Id.Seed));
+            parent.ObjectCount - (count * children.Count),
+            parent.Bytes - (bytes * children.Count));
         PgStorage.AddLogRewrite(move, parent.Log, parent.Missing);
         parent.SaveAcrossIntervals(move, () => parent.Effects.Add(new Effects.SplitCompleted([.. children])));
         return cores.ToImmutable();
@@ -84,38 +83,5 @@ internal static class PgSplitter
         PgStorage.AddInfo(transaction, child.BuildInfo(), parent.Map.Epoch, parent.Pool.PgNum, child.PastIntervals);
         PgStorage.AddSplitOrigin(transaction, parent.Id.Seed, parent.Map.Epoch);
         return transaction;
-    }
-
-    private static (Dictionary<uint, long> Counts, Dictionary<uint, long> Bytes) CountObjects(PgCore parent, uint pgNum, uint mask)
-    {
-        var counts = new Dictionary<uint, long>();
-        var bytes = new Dictionary<uint, long>();
-        ObjectId? after = null;
-        while (true)
-        {
-            var batch = parent.Catalog.ListObjects(parent.Id, after, ListBatch);
-            foreach (var (id, stat) in batch)
-            {
-                uint seed = ObjectHash.StableMod(id.Hash, pgNum, mask);
-                bool isMissing = parent.Missing.Contains(id);
-                counts[seed] = counts.GetValueOrDefault(seed) + (isMissing || stat.IsWhiteout ? 0 : 1);
-                bytes[seed] = bytes.GetValueOrDefault(seed) + (isMissing ? 0 : (long)stat.Size);
-            }
-
-            if (batch.Count < ListBatch)
-            {
-                break;
-            }
-
-            after = batch[^1].Id;
-        }
-
-        foreach (MissingItem item in parent.Missing.Items)
-        {
-            uint seed = ObjectHash.StableMod(item.Object.Hash, pgNum, mask);
-            counts[seed] = counts.GetValueOrDefault(seed) + 1;
-        }
-
-        return (counts, bytes);
     }
 }

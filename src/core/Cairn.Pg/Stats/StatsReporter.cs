@@ -58,9 +58,10 @@ internal sealed class StatsReporter(
         int shortfall = Math.Max(0, pg.Pool.Size - acting);
         long missingOnReplicas = pg.Replicas.Sum(o => pg.Peers.TryGet(o, out Peer? peer) ? peer.Missing?.Count ?? 0 : 0);
         long backfilled = backfills.BackfilledCount;
-        long incomplete = pg.IsActive ? pg.BackfillTargets.Count(o => pg.Peers[o].Info.IsIncomplete) * pg.ObjectCount : 0;
+        long objects = Math.Max(0, pg.ObjectCount); // Removals can exceed the estimates of a split.
+        long incomplete = pg.IsActive ? pg.BackfillTargets.Count(o => pg.Peers[o].Info.IsIncomplete) * objects : 0;
         long toBackfill = Math.Max(0, incomplete - backfilled);
-        long degraded = (shortfall * pg.ObjectCount) + missingOnReplicas + pg.Missing.Count;
+        long degraded = (shortfall * objects) + missingOnReplicas + pg.Missing.Count;
         int scrubErrors = scrub.ErrorCount;
         bool isActive = pg.State is Active;
         _lastActiveUnixMs = isActive ? pg.Now.UnixMs : _lastActiveUnixMs;
@@ -79,8 +80,8 @@ internal sealed class StatsReporter(
             LastUpdate = pg.Log.Head,
             LogTail = pg.Log.Tail,
             LogSize = pg.Log.Count,
-            Objects = pg.ObjectCount,
-            Bytes = pg.Bytes,
+            Objects = objects,
+            Bytes = Math.Max(0, pg.Bytes),
             SnapshotBytes = pg.Catalog.GetCloneBytes(pg.Id),
             Degraded = shortfall > 0 ? Math.Max(0, degraded - backfilled) : degraded,
             Misplaced = shortfall > 0 ? 0 : toBackfill,

@@ -78,6 +78,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         LastWriteInput = pg.InputSerial;
         pg.ObjectCount += objectDelta;
         pg.Bytes += byteDelta;
+        pg.Recount?.OnWrite(entry.Object, objectDelta, byteDelta);
         Eversion? trimmedDup = TrimPgLog();
         pg.Log.Append(entry);
         observer.OnLogged(entry.Object);
