@@ -4,6 +4,7 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Store.Catalog;
+using Cairn.Store.Conversion;
 using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
@@ -21,7 +22,6 @@ internal sealed class AgedStoreBuilder : IDisposable
 {
     public const int ObjectBytes = 4 << 20;
     private const int BlockBytes = ExtentLayout.UnitBytes;
-    private const int ObjectsPerOwnerFlush = 8192;
 
     private readonly EngineContext _engine;
     private readonly IndexRunCompactor _compactor;
@@ -69,8 +69,7 @@ internal sealed class AgedStoreBuilder : IDisposable
         AllocateSegments(first, count);
         Func<(int Age, int Position)> place = CreatePlacement(count, (double)objects * ObjectBytes / count / segments.SegmentBytes);
         uint checksum = Crc32C.Compute(new byte[BlockBytes]);
-        SegmentRecords records = _engine.Catalog.SegmentRecords;
-        records.MaxUnwrittenSegments = int.MaxValue;
+        SegmentOwnerBatch owners = new(_engine, maxExtents: 64 << 20);
         using IndexRunWriter chunks = _engine.CreateRunWriter();
         for (long i = 0; i < objects; i++)
         {
@@ -84,22 +83,22 @@ internal sealed class AgedStoreBuilder : IDisposable
                 {
                     (int age, int position) = place();
                     chunk.Append(new Extent(offset, BlockBytes, first + age, position, 0, BlockBytes, checksum));
-                    records.OnUsageChanged(segments.AdjustLiveBytes(first + age, BlockBytes));
-                    records.AddOwner(first + age, chunk.Id);
                 }
 
                 onode.AddChunk(number);
+                owners.Add(chunk);
                 _value.ResetWrittenCount();
                 chunk.Encode(new ByteWriter(_value));
                 chunks.Add(chunk.GetKey(_key), _value.WrittenSpan);
             }
 
-            if (i % ObjectsPerOwnerFlush == ObjectsPerOwnerFlush - 1)
+            if (_engine.AreChangesAtLimit)
             {
                 Checkpoint();
             }
         }
 
+        owners.Flush();
         Finish(chunks, objects * ObjectBytes);
         return objects;
     }
@@ -198,11 +197,7 @@ internal sealed class AgedStoreBuilder : IDisposable
     {
         _engine.Catalog.FreezeForCheckpoint();
         _engine.Catalog.FlushFrozenEntries(int.MaxValue);
-        using MemTable changes = _engine.Index.Unfreeze();
-        using IndexRunWriter writer = _engine.CreateRunWriter();
-        writer.Add(changes);
-        IndexRun[] written = writer.Finish();
-        _engine.UpdateManifest(m => m with { Runs = [.. m.Runs, .. written] });
+        _engine.WriteFrozenRun();
         while (_compactor.RunStep())
         {
         }

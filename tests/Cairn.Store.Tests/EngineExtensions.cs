@@ -23,14 +23,4 @@ internal static class EngineExtensions
         }));
         return records;
     }
-
-    /// <summary>Completes a checkpoint of the index alone, whose changes must have been frozen.</summary>
-    public static void WriteFrozenRun(this EngineContext engine)
-    {
-        using MemTable changes = engine.Index.Unfreeze();
-        using IndexRunWriter writer = engine.CreateRunWriter();
-        writer.Add(changes);
-        IndexRun[] written = writer.Finish();
-        engine.UpdateManifest(old => old with { Runs = [.. old.Runs, .. written] });
-    }
 }

@@ -101,6 +101,84 @@ public sealed class IndexTests : IDisposable
         Assert.Single(_engine.Manifest.Runs);
     }
 
+    /// <summary>The lock is released during the read, so the merge can delete the table that the lookup was about to read.</summary>
+    [Fact]
+    public void A_lookup_finds_its_record_although_a_merge_replaces_the_table_meanwhile()
+    {
+        WriteTwoRunsAndRestart();
+        _storage.Fault = (call, _) =>
+        {
+            if (call == DiskCall.Read)
+            {
+                _storage.Fault = null;
+                Merge();
+            }
+        };
+
+        Assert.All(_model, entry => Assert.Equal(entry.Value, Find(entry.Key)));
+        Assert.Single(_engine.Manifest.Runs);
+    }
+
+    [Fact]
+    public void A_read_error_during_a_merge_leaves_the_runs_unchanged()
+    {
+        WriteTwoRunsAndRestart();
+        int reads = 0;
+        _storage.Fault = (call, _) => _ = call == DiskCall.Read && ++reads == 2 ? throw new IOException("injected") : "";
+
+        Assert.ThrowsAny<Exception>(Merge);
+
+        _storage.Fault = null;
+        Restart();
+        Assert.Equal(_model, Scan([(byte)RecordKind.Omap], [byte.MaxValue], int.MaxValue));
+    }
+
+    [Fact]
+    public void A_cleared_cache_has_no_records()
+    {
+        using IndexCache cache = new(1 << 20);
+        cache.Put("key"u8, "old"u8);
+        cache.Clear();
+        Assert.False(cache.TryGet("key"u8, out _));
+    }
+
+    [Fact]
+    public void The_cache_never_returns_an_old_value_when_it_runs_out_of_addresses()
+    {
+        using IndexCache cache = new(1 << 20) { MaxAddress = 300_000 };
+        (byte[] value, int misses) = (new byte[1000], 0);
+        for (int i = 0; i < 1000; i++)
+        {
+            value[0] = (byte)i;
+            cache.Put(BitConverter.GetBytes(i), value);
+            cache.Put("key"u8, value);
+            misses += cache.TryGet(BitConverter.GetBytes(Math.Max(0, i - 1)), out _) ? 0 : 1;
+            Assert.True(!cache.TryGet("key"u8, out ReadOnlySpan<byte> found) || found[0] == (byte)i);
+        }
+
+        Assert.InRange(misses, 1, 10);
+    }
+
+    private void WriteTwoRunsAndRestart()
+    {
+        Random random = new(1);
+        for (byte run = 1; run <= 2; run++)
+        {
+            Assert.All(Enumerable.Range(0, 300), _ => Change(PickKey(random), [run]));
+            WriteRun();
+        }
+
+        Restart();
+    }
+
+    private byte[]? Find(byte[] key)
+    {
+        lock (_engine.StoreLock)
+        {
+            return _engine.IndexReader.Query(key, k => _engine.Index.TryGet(k, out ReadOnlySpan<byte> value) ? value.ToArray() : null);
+        }
+    }
+
     /// <summary>Keys share prefixes of all lengths, and a few are so long that only two fit into a node.</summary>
     private static byte[] PickKey(Random random)
     {

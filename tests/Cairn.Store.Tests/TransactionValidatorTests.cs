@@ -34,7 +34,7 @@ public sealed class TransactionValidatorTests
             static i => new SetXattr(Id, $"{(char)(i / 10_000)}{(char)(i / 100 % 100)}{(char)(i % 100)}", default))]);
 
     [Fact]
-    public async Task A_clone_cannot_be_modified()
+    public async Task A_clone_or_an_object_of_another_pool_cannot_be_modified()
     {
         using var directory = new TemporaryStore(Options);
         await using ObjectStore store = await directory.OpenAsync(Options);
@@ -42,6 +42,7 @@ public sealed class TransactionValidatorTests
         StoreOp[] invalidOps =
         [
             new WriteData(Id.AtSnapshot(4), 0, new byte[1]), new CloneObject(Id, Id), new CloneObject(Id, new ObjectId(1, "", "b", 3)),
+            new TouchObject(new ObjectId(2, "", "a")),
         ];
         foreach (StoreOp invalidOp in invalidOps)
         {

@@ -6,7 +6,6 @@ using Cairn.Store.Engine;
 using Cairn.Store.Extents;
 using Cairn.Store.Index;
 using Cairn.Store.Maintenance;
-using Cairn.Store.Segments;
 
 namespace Cairn.Store.Conversion;
 
@@ -16,9 +15,7 @@ namespace Cairn.Store.Conversion;
 /// </summary>
 internal sealed class IndexConverter(EngineContext engine, IReadOnlyList<LegacyRun> runs)
 {
-    /// <summary>The number of owners that are collected in memory, so that each segment gets few records.</summary>
-    private const int OwnersPerFlush = 4 << 20;
-
+    private readonly SegmentOwnerBatch _owners = new(engine, maxExtents: 4 << 20);
     private readonly RecordWriter _records = new(engine.Index);
     private readonly IndexRunCompactor _compactor = new(engine);
     private readonly Dictionary<ulong, Collection> _collections = [];
@@ -28,14 +25,11 @@ internal sealed class IndexConverter(EngineContext engine, IReadOnlyList<LegacyR
     private readonly HashSet<ulong> _withOmap = [];
 
     private readonly List<ChunkId> _staged = [];
-    private (ulong NextId, long Objects, long DataBytes, int Owners) _counts = (1, 0, 0, 0);
+    private (ulong NextId, long Objects, long DataBytes) _counts = (1, 0, 0);
 
     /// <exception cref="StoreFailedException">The checkpoint is corrupt.</exception>
     public void Run()
     {
-        SegmentRecords records = engine.Catalog.SegmentRecords;
-        (int maxUnwritten, records.MaxUnwrittenSegments) = (records.MaxUnwrittenSegments, int.MaxValue);
-
         // Most of an index is chunks, and these are already in order. The onodes come last, because they depend on the other records.
         using IndexRunWriter chunks = engine.CreateRunWriter();
         Read(LegacyRecordKind.Log, record => Convert(record, chunks));
@@ -50,9 +44,8 @@ internal sealed class IndexConverter(EngineContext engine, IReadOnlyList<LegacyR
         new CatalogSummary(_counts.NextId, _counts.Objects, _counts.DataBytes, 2 * _counts.DataBytes, _staged)
             .Encode(_records.BeginValue());
         _records.Put(CatalogSummary.Key);
-        FlushOwners();
-        records.Flush();
-        records.MaxUnwrittenSegments = maxUnwritten;
+        _owners.Flush();
+        engine.Catalog.SegmentRecords.Flush();
         WriteRun();
         IndexRun[] oldest = chunks.Finish();
         engine.UpdateManifest(old => old with { Runs = [.. oldest, .. old.Runs] });
@@ -189,15 +182,10 @@ internal sealed class IndexConverter(EngineContext engine, IReadOnlyList<LegacyR
             _cloneBytes[id.Uid] = owned + chunk.DataBytes;
         }
 
+        _owners.Add(chunk);
         foreach (ref readonly Extent extent in chunk.Extents)
         {
-            if (extent.IsStored)
-            {
-                engine.Catalog.SegmentRecords.OnUsageChanged(engine.Segments.AdjustLiveBytes(extent.Slot, extent.Length));
-                engine.Catalog.SegmentRecords.AddOwner(extent.Slot, id);
-                _counts.Owners++;
-            }
-            else if (extent.IsStaged)
+            if (extent.IsStaged)
             {
                 _staged.Add(id);
             }
@@ -209,19 +197,8 @@ internal sealed class IndexConverter(EngineContext engine, IReadOnlyList<LegacyR
     private Collection GetCollection(ulong id) =>
         _collections.GetValueOrDefault(id) ?? throw new MalformedDataException($"onode refers to collection {id}, which does not exist");
 
-    private void FlushOwners()
-    {
-        engine.Catalog.SegmentRecords.FlushOwners(keptSegments: 0);
-        _counts.Owners = 0;
-    }
-
     private void WriteRunIfNeeded()
     {
-        if (_counts.Owners >= OwnersPerFlush)
-        {
-            FlushOwners();
-        }
-
         if (engine.Index.ChangeBytes >= engine.Options.IndexMemoryBytes / 2)
         {
             WriteRun();
@@ -231,11 +208,7 @@ internal sealed class IndexConverter(EngineContext engine, IReadOnlyList<LegacyR
     private void WriteRun()
     {
         engine.Index.Freeze();
-        using MemTable changes = engine.Index.Unfreeze();
-        using IndexRunWriter writer = engine.CreateRunWriter();
-        writer.Add(changes);
-        IndexRun[] written = writer.Finish();
-        engine.UpdateManifest(old => old with { Runs = [.. old.Runs, .. written] });
+        engine.WriteFrozenRun();
         do
         {
             engine.Options.OnConversionProgress?.Invoke();

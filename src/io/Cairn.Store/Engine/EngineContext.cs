@@ -171,6 +171,16 @@ internal sealed class EngineContext : IDisposable
 
     public IndexRunWriter CreateRunWriter() => new(TableFiles, TableBytes, () => FreeSpaceForIndex(isUrgent: true));
 
+    /// <summary>Completes a checkpoint of the index alone, whose changes must have been frozen. The store must not be running.</summary>
+    public void WriteFrozenRun()
+    {
+        using MemTable changes = Index.Unfreeze();
+        using IndexRunWriter writer = CreateRunWriter();
+        writer.Add(changes);
+        IndexRun[] written = writer.Finish();
+        UpdateManifest(old => old with { Runs = [.. old.Runs, .. written] });
+    }
+
     /// <summary>Deletes the file of a free segment, because data may have taken all of the device before the index grew.</summary>
     /// <param name="isUrgent">Whether the store would fail otherwise. If so, even the slots for cleaning are given up.</param>
     /// <returns>False if there is no such segment.</returns>

@@ -16,9 +16,6 @@ internal sealed unsafe class IndexCache : IDisposable
     private const int MinPages = 4;
     private const int BytesPerBucket = 512;
 
-    /// <summary>FASTER's addresses have 47 bits and then wrap around, after which new records cannot be found.</summary>
-    private const long MaxAddress = 1L << 46;
-
     private readonly long _memoryBytes;
     private readonly Hit _hit = new();
     private FasterKV<SpanByte, SpanByte> _faster = null!;
@@ -29,6 +26,9 @@ internal sealed unsafe class IndexCache : IDisposable
         _memoryBytes = 1L << BitOperations.Log2((ulong)Math.Max(memoryBytes, MinPages * PageBytes)); // FASTER needs a power of two.
         Start();
     }
+
+    /// <summary>FASTER's addresses have 47 bits and then wrap around, after which new records cannot be found.</summary>
+    public long MaxAddress { get; init; } = 1L << 46;
 
     /// <param name="value">The value, which is valid until the next call.</param>
     public bool TryGet(scoped ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value)

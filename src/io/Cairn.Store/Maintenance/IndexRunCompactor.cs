@@ -60,7 +60,10 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         try
         {
             // The work that HasWork saw may have been a forced merge that is no longer necessary.
-            _ = _merges.TryPeek(out Merge? merge) && Continue(merge, runs);
+            if (_merges.TryPeek(out Merge? merge))
+            {
+                Continue(merge, runs);
+            }
         }
         catch (DiskFullException)
         {
@@ -89,7 +92,7 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         return first;
     }
 
-    private bool Continue(Merge merge, IReadOnlyList<IndexRun> runs)
+    private void Continue(Merge merge, IReadOnlyList<IndexRun> runs)
     {
         IndexRun[] inputs = [.. runs.Take(merge.First..merge.End).Where(run => run != merge.Output)];
         (IndexTable? table, byte[]? next) = WriteTable(inputs, dropsTombstones: merge.First == 0);
@@ -107,7 +110,6 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         }
 
         BytesWritten += table?.Bytes ?? 0;
-        return true;
     }
 
     /// <param name="dropsTombstones">Whether the oldest run is an input, so that tombstones have nothing left to hide.</param>

@@ -16,14 +16,14 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
     private const int SlotsPerUsageRecord = 256;
     private const int OwnersPerRecord = 512;
 
+    /// <summary>Bounds the work of a flush. Snapshots make each write add an owner to a different segment.</summary>
+    private const int MaxUnwrittenSegments = 512;
+
     private readonly RecordWriter _records = new(index);
     private readonly HashSet<int> _dirtyGroups = [];
 
     /// <summary>The segments that have had <see cref="Segment.NewOwners"/> since the last flush, oldest first.</summary>
     private readonly Queue<Segment> _unwritten = [];
-
-    /// <summary>Bounds the work of a flush. Snapshots make each write add an owner to a different segment.</summary>
-    public int MaxUnwrittenSegments { get; set; } = 512;
 
     /// <summary>Must be called after the live bytes of a segment have changed.</summary>
     public void OnUsageChanged(Segment segment)
@@ -108,7 +108,7 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
     }
 
     /// <summary>Writes the new owners of all but this many segments.</summary>
-    public void FlushOwners(int keptSegments)
+    private void FlushOwners(int keptSegments)
     {
         while (_unwritten.Count > keptSegments)
         {
