@@ -260,6 +260,11 @@ public sealed class OperationTests
         // Data that is already moving does not block commands that leave it alone.
         Assert.Null(cluster.Submit(new Command { OsdOut = new() { Osds = { 0 }, Force = true } })[0].Code);
         Assert.Null(cluster.Submit(new Command { PoolSet = new() { Pool = pool, Variable = "min_size", Value = "1" } })[0].Code);
+
+        // The OSD still holds its data, so marking it in again needs no space.
+        cluster.Recover();
+        cluster.Report = static osd => new() { Osd = osd, UsedBytes = 8900, CapacityBytes = 10_000 };
+        Assert.Null(cluster.Submit(new Command { OsdIn = new() { Osds = { 0 } } })[0].Code);
     }
 
     /// <param name="badOsd">The OSD that has the bad replicas, or -1 if that is not known yet.</param>

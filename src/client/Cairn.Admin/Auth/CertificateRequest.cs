@@ -49,7 +49,7 @@ public sealed record ClientInfo(
 public sealed record CertificateInfo(
     string Id, long IssuedUnixMs, long ExpiresUnixMs, string Address, bool Revoked, CertificateTrust Trust);
 
-/// <summary>Whether the cluster trusts the CA that signed a certificate.</summary>
+/// <summary>Whether the cluster trusts the CA that signed the latest renewal of a certificate.</summary>
 public enum CertificateTrust
 {
     /// <summary>It is the CA that issues certificates now.</summary>

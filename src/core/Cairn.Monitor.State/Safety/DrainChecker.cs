@@ -29,17 +29,20 @@ internal static class DrainChecker
     /// <param name="before">If given, OSDs that this map would fill anyway are accepted as long as it gets no worse.</param>
     /// <returns>The reason why the data does not fit, or null if it does.</returns>
     public static string? CheckCapacity(OsdMap after, ClusterObservation seen, OsdMap? before = null) =>
-        EstimateFullest(after, seen) is var (osd, full) && full > after.BackfillfullRatio
-        && (before is null || full > EstimateFullest(before, seen).Full)
+        EstimateFullest(after, seen, before ?? after) is var (osd, full) && full > after.BackfillfullRatio
+        && (before is null || full > EstimateFullest(before, seen, before).Full)
             ? $"{osd} would be {100 * full:0}% full, which exceeds backfillfull_ratio ({after.BackfillfullRatio:0.##})"
             : null;
 
     /// <summary>
     /// Estimates the highest utilization among the OSDs that receive data, assuming that all PGs of an OSD are the same size. Free space
-    /// helps only where the CRUSH rule can use it: with three hosts, all data from a disk stays on its host.
+    /// helps only where the CRUSH rule can use it: with three hosts, all data from a disk stays on its host. OSDs that
+    /// gain weight are left out: they add capacity, and one that returns may still hold the data that it would receive.
     /// </summary>
-    private static (OsdId Osd, double Full) EstimateFullest(OsdMap after, ClusterObservation seen)
+    private static (OsdId Osd, double Full) EstimateFullest(OsdMap after, ClusterObservation seen, OsdMap before)
     {
+        static double GetWeight(OsdMap map, OsdId osd) =>
+            (double)(map.GetOsd(osd)?.Weight ?? 0) * (map.Crush.Tree.GetWeight(osd.Value) ?? 0);
         Dictionary<OsdId, OsdStat> stats = seen.Osds.ToDictionary(static s => new OsdId(s.Osd));
         Dictionary<OsdId, int> pgCounts = seen.Pgs.SelectMany(static v => v.Mapping.Acting).CountBy(static o => o).ToDictionary();
         Func<PgId, OsdId[]> place = SafetyPolicy.GetEventualPlacement(after);
@@ -61,6 +64,7 @@ internal static class DrainChecker
         }
 
         return growth.Where(g => g.Value > 0 && stats.GetValueOrDefault(g.Key)?.CapacityBytes > 0)
+            .Where(g => GetWeight(after, g.Key) <= GetWeight(before, g.Key))
             .Select(g => (Osd: g.Key, Full: (stats[g.Key].UsedBytes + g.Value) / stats[g.Key].CapacityBytes))
             .DefaultIfEmpty().Max(Comparer<(OsdId Osd, double Full)>.Create(static (a, b) => (a.Full, a.Osd).CompareTo((b.Full, b.Osd))));
     }

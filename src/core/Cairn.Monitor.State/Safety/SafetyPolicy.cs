@@ -53,11 +53,6 @@ public static class SafetyPolicy
         _ => null,
     };
 
-    /// <summary>Whether a new leader must receive reports for all PGs before it can check the command.</summary>
-    public static bool NeedsReports(Command command) =>
-        command.ActionCase is Action.OsdMaintenance or Action.OperationStart or Action.PoolRemove or Action.OsdDown
-        || command.PoolSet is { Variable: "size" or "min_size" };
-
     /// <summary>Checks a command, and completes it with the leader's decisions.</summary>
     /// <returns>The refusal, or null if the change can be proposed.</returns>
     public static ChangeResult? Check(MonitorState state, Change change, ClusterObservation seen)

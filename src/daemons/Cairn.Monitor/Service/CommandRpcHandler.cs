@@ -33,6 +33,8 @@ internal sealed class CommandRpcHandler(
     EntityIdentity identity,
     ILogger logger)
 {
+    private readonly List<(ByteString Id, Task<ChangeResult> Result)> _approved = [];
+
     /// <param name="caller">The sender, for the daemon log and the cluster log.</param>
     /// <param name="address">The sender's address, or empty if it is unknown.</param>
     public async Task<CommandResult> SubmitAsync(Command command, RpcCaller caller, string address, CancellationToken cancellationToken)
@@ -81,7 +83,9 @@ internal sealed class CommandRpcHandler(
         ChangeResult result;
         do
         {
-            result = await safety.CheckAsync(change, cancellationToken) ?? await proposer.ProposeAsync(change, cancellationToken);
+            result = SafetyPolicy.IsForced(command) == false && command.Id.Length == 16
+                ? await Approve(change, await safety.CheckAsync(change, cancellationToken)).WaitAsync(cancellationToken)
+                : await safety.CheckAsync(change, cancellationToken) ?? await proposer.ProposeAsync(change, cancellationToken);
         }
         while (SafetyPolicy.MustCheckAgain(result));
         if (result.Status == CommandStatus.Ok && !isRetry)
@@ -90,6 +94,30 @@ internal sealed class CommandRpcHandler(
         }
 
         return result.ToWire();
+    }
+
+    /// <summary>
+    /// Proposes a checked command. A client may send copies through several monitors, and each is checked at a different moment. Once one
+    /// has been approved, the others share its result, because a refusal would claim that nothing was changed.
+    /// </summary>
+    private Task<ChangeResult> Approve(Change change, ChangeResult? refusal)
+    {
+        lock (_approved)
+        {
+            _approved.RemoveAll(static a => a.Result.IsCompleted);
+            if (_approved.Find(a => a.Id == change.Command.Id).Result is { } running)
+            {
+                return running;
+            }
+
+            if (refusal is not null && feed.State.Commands.Find(WireGuid.Read(change.Command.Id)) is null)
+            {
+                return Task.FromResult(refusal);
+            }
+
+            _approved.Add((change.Command.Id, proposer.ProposeAsync(change, CancellationToken.None)));
+            return _approved[^1].Result;
+        }
     }
 
     /// <summary>

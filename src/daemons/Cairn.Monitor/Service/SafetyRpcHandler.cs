@@ -46,7 +46,7 @@ internal sealed class SafetyRpcHandler(
 
         bool needsHosts = change.Command is { OsdMaintenance: not null } or { OperationStart.Kind: OperationKind.RemoveHost };
         (MonitorState state, ClusterObservation seen) =
-            await ObserveAsync(SafetyPolicy.NeedsReports(change.Command), needsHosts, cancellationToken);
+            await ObserveAsync(needsPgs: change.Command.MonRemove is null, needsHosts, cancellationToken);
         return SafetyPolicy.Check(state, change, seen);
     }
 
