@@ -63,7 +63,7 @@ public sealed partial class PageCacheTests : IDisposable
     [InlineData(true)] // Two halves, both in flight concurrently.
     public async Task A_concurrent_buffered_read_does_not_leave_stale_data_in_the_cache(bool isGroup)
     {
-        using var group = new WriteGroup();
+        var group = new WriteGroup();
         using var stop = new CancellationTokenSource();
         Task reader = Task.Run(() =>
         {

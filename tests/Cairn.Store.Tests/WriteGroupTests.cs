@@ -21,7 +21,7 @@ public sealed class WriteGroupTests : IDisposable
     {
         using var storage = new DirectoryStorage(_directory);
         using IBlockFile file = storage.Open("file", create: true);
-        using var group = new WriteGroup();
+        var group = new WriteGroup();
         for (int round = 0; round < 2; round++)
         {
             using var data = new AlignedBuffer(writes * pieces * Block);
@@ -44,7 +44,7 @@ public sealed class WriteGroupTests : IDisposable
     {
         using var storage = new DirectoryStorage(_directory);
         using IBlockFile file = storage.Open("file", create: true);
-        using var group = new WriteGroup();
+        var group = new WriteGroup();
         using var data = new AlignedBuffer(3 * Block);
         RandomNumberGenerator.Fill(data.Span);
         file.Write(0, CreatePieces(data, 0, 1), group);

@@ -95,7 +95,7 @@ internal sealed class BulkWriter : IAsyncDisposable
     {
         var batch = new List<PendingTransaction>();
         var writer = new AppendWriter();
-        using var group = new WriteGroup();
+        var group = new WriteGroup();
         try
         {
             while (WaitForBatch(batch))

@@ -138,7 +138,6 @@ internal sealed class WalCommitter : IDisposable
     public void Dispose()
     {
         Wal.Dispose();
-        _writes.Dispose();
         Batch.Dispose();
     }
 

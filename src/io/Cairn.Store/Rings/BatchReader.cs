@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using Cairn.Store.Devices;
 using Microsoft.Win32.SafeHandles;
 
@@ -16,11 +15,6 @@ internal readonly record struct BlockRead(IBlockFile File, long Offset, IoBuffer
 /// </summary>
 internal static unsafe class BatchReader
 {
-    private const int Entries = 128;
-
-    private static readonly ConcurrentStack<IoUring> Idle = [];
-    private static volatile bool IsUnsupported;
-
     /// <returns>For each read, whether it is complete. The caller performs the others itself, which also diagnoses any error.</returns>
     public static bool[] TryRead(ReadOnlySpan<BlockRead> reads, bool usesPageCache)
     {
@@ -29,7 +23,7 @@ internal static unsafe class BatchReader
         List<SafeFileHandle> held = [];
         for (int i = 0; i < reads.Length; i++)
         {
-            if (reads[i].Locate() is { File: PosixBlockFile file } location && (ring ??= Rent()) is not null
+            if (reads[i].Locate() is { File: PosixBlockFile file } location && (ring ??= IoUringPool.Rent()) is not null
                 && TryHold(file, usesPageCache) is { } handle)
             {
                 held.Add(handle);
@@ -40,7 +34,7 @@ internal static unsafe class BatchReader
                 });
             }
 
-            if (held.Count == Entries || (held.Count > 0 && i == reads.Length - 1))
+            if (held.Count == IoUringPool.Entries || (held.Count > 0 && i == reads.Length - 1))
             {
                 ring!.SubmitAndWait(held.Count);
                 while (ring.TryReap(out IoUring.CompletionEntry done))
@@ -55,23 +49,10 @@ internal static unsafe class BatchReader
 
         if (ring is not null)
         {
-            Idle.Push(ring);
+            IoUringPool.Return(ring);
         }
 
         return isRead;
-    }
-
-    private static IoUring? Rent()
-    {
-        try
-        {
-            return Idle.TryPop(out IoUring? ring) || IsUnsupported || !DiskRing.IsIoUringAllowed ? ring : IoUring.Create(Entries);
-        }
-        catch (IOException)
-        {
-            IsUnsupported = true; // The OSD logs at startup that io_uring is unavailable.
-            return null;
-        }
     }
 
     private static SafeFileHandle? TryHold(PosixBlockFile file, bool usesPageCache)

@@ -1,0 +1,29 @@
+using System.Collections.Concurrent;
+
+namespace Cairn.Store.Rings;
+
+/// <summary>Rings for threads that submit several operations together and wait for all of them.</summary>
+internal static class IoUringPool
+{
+    public const int Entries = 128;
+
+    private static readonly ConcurrentStack<IoUring> Idle = [];
+    private static volatile bool IsUnsupported;
+
+    /// <returns>Null if io_uring is unavailable, so that the operations must be performed one by one.</returns>
+    public static IoUring? Rent()
+    {
+        try
+        {
+            return Idle.TryPop(out IoUring? ring) || IsUnsupported || !DiskRing.IsIoUringAllowed ? ring : IoUring.Create(Entries);
+        }
+        catch (IOException)
+        {
+            IsUnsupported = true; // The OSD logs at startup that io_uring is unavailable.
+            return null;
+        }
+    }
+
+    /// <summary>Returns a ring whose completions have all been reaped.</summary>
+    public static void Return(IoUring ring) => Idle.Push(ring);
+}
