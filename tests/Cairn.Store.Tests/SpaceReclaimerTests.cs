@@ -67,7 +67,7 @@ public sealed class SpaceReclaimerTests
     public async Task Idle_time_makes_a_scattered_object_contiguous_again()
     {
         const int Blocks = 1024;
-        ObjectStore.Create(_storage, TemporaryStore.Identity, Options);
+        ObjectStore.Create(_storage, TemporaryStore.Identity, Options with { SegmentBytes = 2 << 20 });
         (Random random, string content) = (new Random(1), "");
         await using (ObjectStore store = ObjectStore.Open(_storage, Options))
         {
@@ -82,7 +82,10 @@ public sealed class SpaceReclaimerTests
 
         int before = await CountReadsAsync(StoreLoader.Load(_storage, Options));
         Assert.InRange(before, Blocks / 4, Blocks);
-        Assert.InRange(await CountReadsAsync(Reclaim()), 1, 4 * 8);
+
+        // A hard disk that seeks for 8 ms before each read delivers at least a third of its 150 MB/s.
+        double transferMs = Blocks * 4096 / 150e3;
+        Assert.InRange(transferMs / (transferMs + (8 * await CountReadsAsync(Reclaim()))), 1.0 / 3, 0.99);
 
         async Task<int> CountReadsAsync(EngineContext engine)
         {
