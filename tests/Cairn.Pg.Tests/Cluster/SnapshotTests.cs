@@ -37,6 +37,23 @@ public sealed class SnapshotTests
     }
 
     [Fact]
+    public void Removing_a_snapshot_examines_only_its_own_clones()
+    {
+        List<string> names = ["a", .. Enumerable.Range(0, 300).Select(static i => $"other{i}")];
+        names.ForEach(name => _cluster.Write(name, "one"));
+        ulong kept = CreateSnapshot();
+        names.ForEach(name => _cluster.Write(name, "two"));
+        ulong removed = CreateSnapshot();
+        _cluster.Write("a", "three");
+
+        RemoveSnapshots(removed);
+        _cluster.RunFor(10_000);
+
+        Assert.Equal([kept], ListClones(0));
+        Assert.InRange(_cluster.Primary.Store.ListedByNamespace, 1, 3);
+    }
+
+    [Fact]
     public void The_statistics_include_the_data_that_only_snapshots_reference()
     {
         (long, long) GetUsage()

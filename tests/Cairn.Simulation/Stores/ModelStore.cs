@@ -182,14 +182,19 @@ public sealed class ModelStore : IObjectCatalog
             .SkipWhile(o => after is not null && o.Key.CompareTo(after) <= 0)
             .Where(static o => o.Key.Snapshot == ObjectId.Head).Take(max).Select(static o => (o.Key, o.Value.Stat))];
 
+    /// <summary>The number of objects that <see cref="ListByNamespace"/> has returned.</summary>
+    public long ListedByNamespace { get; private set; }
+
     public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped)
     {
         Comparer<ObjectId> order = Comparer<ObjectId>.Create(static (a, b) =>
             string.CompareOrdinal(a.Namespace, b.Namespace) is not 0 and var byNamespace ? byNamespace
             : a.Snapshot != b.Snapshot ? a.Snapshot.CompareTo(b.Snapshot) : a.CompareTo(b));
-        return [.. (Content.GetValueOrDefault(pg) ?? ModelCollection.Empty).Objects.Keys
+        ObjectId[] listed = [.. (Content.GetValueOrDefault(pg) ?? ModelCollection.Empty).Objects.Keys
             .Where(id => (id.Snapshot != ObjectId.Head || id.Namespace.Length > 0) && !isSkipped(id))
             .Where(id => after is null || order.Compare(id, after) > 0).Order(order).Take(max)];
+        ListedByNamespace += listed.Length;
+        return listed;
     }
 
     public byte[]? GetMeta(PgId pg, string key) => Content.GetValueOrDefault(pg)?.Meta.GetValueOrDefault(key);
