@@ -10,7 +10,6 @@ using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
-using Cairn.Pg.Stats;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg;

@@ -8,7 +8,6 @@ using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Scrub;
-using Cairn.Pg.Stats;
 using Cairn.Pg.Writes;
 
 namespace Cairn.Pg.RecoveryControl;

@@ -21,7 +21,7 @@ public abstract class DiskRing
         set => ThreadRing = value;
     }
 
-    /// <summary>Whether the stores of this process may create their own rings to submit many operations together. True by default.</summary>
+    /// <summary>Whether the stores of this process may create rings to submit many operations together. True by default.</summary>
     public static bool IsIoUringAllowed { get; set; } = true;
 
     /// <summary>The number of additional reads that the ring can accept.</summary>

@@ -1,6 +1,6 @@
 using Cairn.Objects;
 
-namespace Cairn.Pg.Stats;
+namespace Cairn.Pg;
 
 /// <summary>Counts a PG's objects and bytes in steps, while writes continue.</summary>
 internal sealed class StatsRecount(PgContext pg)
