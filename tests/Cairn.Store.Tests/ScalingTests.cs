@@ -59,6 +59,25 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
         return Task.FromResult((engine.Index.BlockingReads, engine.Index.RecordsTouched));
     });
 
+    /// <summary>One at a time, the lookups of a large store would take most of the startup after a crash.</summary>
+    [Fact]
+    public async Task Replay_reads_the_index_for_many_transactions_together()
+    {
+        FaultStorage storage = stores.Large.Copy();
+        ObjectStore store = ObjectStore.Open(storage, Options);
+        long readsWithoutReplay = store.Engine.Index.BlockingReads;
+        for (int i = 0; i < 200; i++)
+        {
+            await Submit(store, new WriteData(GetId(400 * i), 10, new byte[10]));
+        }
+
+        await store.CloseWithoutCheckpointAsync();
+
+        using EngineContext engine = StoreLoader.Load(storage, Options);
+        Assert.InRange(engine.Index.BlockingReads, 0, readsWithoutReplay + 20);
+        Assert.NotEqual(0, engine.IndexReader.Reads);
+    }
+
     /// <summary>The deletion itself is left to the background.</summary>
     [Theory]
     [InlineData(true)]

@@ -16,6 +16,9 @@ namespace Cairn.Store.Engine;
 /// </summary>
 internal static class StoreLoader
 {
+    /// <summary>The number of transactions whose index pages are read from the disk together during replay.</summary>
+    private const int ReplayWindow = 64;
+
     /// <param name="destage">
     /// Whether to move small writes to segments during replay, and to upgrade the format version. It is false for a store that is only
     /// inspected.
@@ -163,27 +166,40 @@ internal static class StoreLoader
     {
         using Destager? destager = destage ? new Destager(engine) : null;
         long maxStaged = engine.MaxStagedBytes / 2;
-        var wal = new WalReader(engine.Storage, superblock.Salt) { Buffers = engine.StagedBlobPool };
-        wal.Read(from.File.Number, from.FirstSequence, record =>
+        (List<WalRecord> window, long windowBytes) = ([], 0);
+        new WalReader(engine.Storage, superblock.Salt).ReadRaw(from.File.Number, from.FirstSequence, entry =>
         {
-            if (record.Sequence <= engine.Sequence || record.Sequence >= until)
+            if (entry.Sequence > engine.Sequence && entry.Sequence < until)
             {
-                foreach (WriteDataLocation placement in record.Placements)
-                {
-                    placement.Staged?.Release();
-                }
-
-                return;
+                window.Add(WalRecord.Decode(entry with { Record = entry.Record.ToArray() }, engine.StagedBlobPool));
+                windowBytes += entry.Record.Length + window[^1].Transaction.DataBytes;
             }
 
-            StageWrites(engine, record);
-            engine.Applier.Apply(record.Pg, record.Transaction, record.Placements);
-            engine.Sequence = record.Sequence;
-            if (engine.Staging.MemoryBytes > maxStaged)
+            if (window.Count == ReplayWindow || windowBytes > maxStaged / 8)
             {
-                destager?.Run(ulong.MaxValue, () => engine.Staging.MemoryBytes < maxStaged / 2);
+                ApplyWindow();
             }
         });
+        ApplyWindow();
+
+        void ApplyWindow()
+        {
+            engine.IndexReader.Query(
+                window, all => all.TrueForAll(r => TransactionPrefetcher.Prefetch(engine.Catalog, r.Pg, r.Transaction)));
+            foreach (WalRecord record in window)
+            {
+                StageWrites(engine, record);
+                engine.Applier.Apply(record.Pg, record.Transaction, record.Placements);
+                engine.Sequence = record.Sequence;
+                if (engine.Staging.MemoryBytes > maxStaged)
+                {
+                    destager?.Run(ulong.MaxValue, () => engine.Staging.MemoryBytes < maxStaged / 2);
+                }
+            }
+
+            window.Clear();
+            windowBytes = 0;
+        }
     }
 
     /// <summary>

@@ -34,13 +34,13 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
     /// <summary>If the WAL is corrupt, the highest sequence number in the intact batches after the corruption.</summary>
     public ulong LastLostSequence { get; private set; }
 
-    /// <summary>The pool into which the data of the records is copied.</summary>
-    public StagedBlobPool Buffers { get; init; } = new(0);
-
     /// <param name="visitor">Called for each transaction, in order.</param>
     /// <exception cref="StoreFailedException">Transactions are missing or corrupt, and later ones follow them.</exception>
-    public void Read(ulong firstFile, ulong firstSequence, Action<WalRecord> visitor) =>
-        ReadRaw(firstFile, firstSequence, entry => visitor(WalRecord.Decode(entry, Buffers)));
+    public void Read(ulong firstFile, ulong firstSequence, Action<WalRecord> visitor)
+    {
+        StagedBlobPool buffers = new(0);
+        ReadRaw(firstFile, firstSequence, entry => visitor(WalRecord.Decode(entry, buffers)));
+    }
 
     /// <param name="visitor">Called for each transaction. Its bytes are only valid during the call.</param>
     /// <exception cref="StoreFailedException">Transactions are missing or corrupt, and later ones follow them.</exception>
