@@ -23,6 +23,20 @@ internal static class AgedCommands
         return 0;
     }
 
+    /// <summary>A small store that is nearly full rejects a burst of writes for a moment.</summary>
+    private static async Task<bool> TryWriteAsync(PoolContext pool, string name, long offset, byte[] data)
+    {
+        try
+        {
+            await pool.WriteAsync(name, offset, data);
+            return true;
+        }
+        catch (NoSpaceException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Runs one kind of operation on random objects or omap keys of the pool "bench". A fill writes each object once.</summary>
     private static async Task<object> LoadAsync(string conf, string work, long items, int bytes, int inFlight, double seconds)
     {
@@ -40,7 +54,11 @@ internal static class AgedCommands
                 switch (work)
                 {
                     case "fill" or "write":
-                        await pool.WriteAsync($"o.{item}", offset, data);
+                        while (!await TryWriteAsync(pool, $"o.{item}", offset, data) && clock.Elapsed.TotalSeconds < seconds)
+                        {
+                            await Task.Delay(100);
+                        }
+
                         break;
                     case "read" when await pool.ReadAsync($"o.{item}", offset, data.AsMemory()) != bytes:
                         throw new IOException($"o.{item} is too short");

@@ -22,7 +22,7 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
     /// </summary>
     private const double BackfillMargin = 0.01;
 
-    /// <summary>The maximum delay until accepted data appears in the store's usage.</summary>
+    /// <summary>Recent writes are counted for one to two periods of this length.</summary>
     private const long AccountingDelayMs = 500;
 
     private long _windowStartMs;
@@ -62,7 +62,10 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
         }
     }
 
-    /// <summary>The bytes accepted most recently, some of which may not be counted as used yet.</summary>
+    /// <summary>
+    /// The bytes accepted most recently. They estimate what is still on its way from other primaries, which can exceed the headroom of a
+    /// small store.
+    /// </summary>
     private long PendingBytes
     {
         get
