@@ -267,6 +267,42 @@ public sealed class OperationTests
         Assert.Null(cluster.Submit(new Command { OsdIn = new() { Osds = { 0 } } })[0].Code);
     }
 
+    [Fact]
+    public void The_capacity_check_depends_only_on_where_the_data_will_end_up()
+    {
+        static OperationWorld Create(int osds, ulong used) => new(osds)
+        {
+            Report = osd => new() { Osd = osd, UsedBytes = used, CapacityBytes = 10_000 },
+        };
+        static Command Out(int osd) => new() { OsdOut = new() { Osds = { osd } } };
+
+        OperationWorld cluster = Create(4, 8000);
+        Command raise = new() { CrushReweight = new() { Item = "osd.1", Weight = 3 } };
+        ResultAssert.Is(ErrorCode.InsufficientCapacity, cluster.Submit(raise)[0], "osd.1 would be");
+        cluster.World.MarkDown(0);
+        ResultAssert.Is(ErrorCode.InsufficientCapacity, cluster.Submit(Out(0))[0], "% full");
+
+        // No data has moved yet when the last command is checked.
+        cluster = Create(5, 6000);
+        Assert.Null(cluster.Submit(Out(0))[0].Code);
+        ResultAssert.Is(ErrorCode.InsufficientCapacity, cluster.Submit(Out(1))[0], "% full");
+
+        cluster = Create(6, 5000);
+        cluster.World.MarkDown(1);
+        Assert.Null(cluster.Submit(Out(4))[0].Code);
+    }
+
+    [Fact]
+    public void Canceling_a_repeated_drain_restores_the_original_weight()
+    {
+        OperationWorld cluster = new(4);
+        uint? weight = cluster.World.Map.Crush.Tree.GetWeight(0);
+        cluster.Submit(Start(Drain, 0));
+        cluster.Settle();
+        cluster.Submit(new Command { OperationCancel = new() { Id = cluster.Submit(Start(Drain, 0))[0].Operation } });
+        Assert.Equal(weight, cluster.World.Map.Crush.Tree.GetWeight(0));
+    }
+
     /// <param name="badOsd">The OSD that has the bad replicas, or -1 if that is not known yet.</param>
     [Theory]
     [InlineData(0, false, true)]

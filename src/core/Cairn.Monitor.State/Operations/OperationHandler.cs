@@ -46,8 +46,13 @@ internal static class OperationHandler
 
         OperationRecord operation = Create(draft, start.Kind, owner);
         (operation.Host, operation.Pgs) = (start.Host, start.Pgs);
+
+        // A completed drain still knows the weight that canceling must restore.
+        IEnumerable<OperationRecord> GetDrains(OsdId osd) => draft.Operations.Records.Values.Reverse().Where(
+            r => r is { Kind: OperationKind.Drain, Phase: OperationPhase.Completed } && OperationTable.GetOsds(map, r).Contains(osd)
+                && map.Crush.Tree.GetWeight(osd.Value) == 0);
         operation.Targets.AddRange(osds.Select(osd =>
-            overlapping.SelectMany(static r => r.Targets).FirstOrDefault(t => t.Osd == osd.Value)?.Clone()
+            overlapping.Concat(GetDrains(osd)).SelectMany(static r => r.Targets).FirstOrDefault(t => t.Osd == osd.Value)?.Clone()
             ?? new OperationTarget { Osd = osd.Value, Uuid = WireGuid.Write(map.GetOsd(osd)!.Uuid) }));
         if (start.Kind == OperationKind.Replace && (start.SkipDrain || !map.IsUp(osds[0])))
         {

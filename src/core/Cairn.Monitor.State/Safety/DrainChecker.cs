@@ -29,44 +29,37 @@ internal static class DrainChecker
     /// <param name="before">If given, OSDs that this map would fill anyway are accepted as long as it gets no worse.</param>
     /// <returns>The reason why the data does not fit, or null if it does.</returns>
     public static string? CheckCapacity(OsdMap after, ClusterObservation seen, OsdMap? before = null) =>
-        EstimateFullest(after, seen, before ?? after) is var (osd, full) && full > after.BackfillfullRatio
-        && (before is null || full > EstimateFullest(before, seen, before).Full)
+        EstimateFullest(after, seen) is var (full, osd) && full > after.BackfillfullRatio
+        && (before is null || full > EstimateFullest(before, seen).Full)
             ? $"{osd} would be {100 * full:0}% full, which exceeds backfillfull_ratio ({after.BackfillfullRatio:0.##})"
             : null;
 
     /// <summary>
-    /// Estimates the highest utilization among the OSDs that receive data, assuming that all PGs of an OSD are the same size. Free space
-    /// helps only where the CRUSH rule can use it: with three hosts, all data from a disk stays on its host. OSDs that
-    /// gain weight are left out: they add capacity, and one that returns may still hold the data that it would receive.
+    /// Estimates the highest eventual utilization among the OSDs that have yet to receive data. It adds up the PGs that each will hold, so
+    /// it does not matter which OSDs are down or how far recovery has come.
     /// </summary>
-    private static (OsdId Osd, double Full) EstimateFullest(OsdMap after, ClusterObservation seen, OsdMap before)
+    private static (double Full, OsdId Osd) EstimateFullest(OsdMap map, ClusterObservation seen)
     {
-        static double GetWeight(OsdMap map, OsdId osd) =>
-            (double)(map.GetOsd(osd)?.Weight ?? 0) * (map.Crush.Tree.GetWeight(osd.Value) ?? 0);
-        Dictionary<OsdId, OsdStat> stats = seen.Osds.ToDictionary(static s => new OsdId(s.Osd));
-        Dictionary<OsdId, int> pgCounts = seen.Pgs.SelectMany(static v => v.Mapping.Acting).CountBy(static o => o).ToDictionary();
-        Func<PgId, OsdId[]> place = SafetyPolicy.GetEventualPlacement(after);
-        Dictionary<OsdId, double> growth = [];
+        Dictionary<OsdId, OsdStat> stats = seen.Osds.Where(static s => s.CapacityBytes > 0).ToDictionary(static s => new OsdId(s.Osd));
+
+        // A PG's logical size includes holes and excludes omap, so it serves only to divide the real usage of the OSDs that hold it.
+        static double GetShare(PgView view) => 1.0 + (view.Stat?.Bytes ?? 0) + (view.Stat?.SnapshotBytes ?? 0);
+        Dictionary<OsdId, double> shares = seen.Pgs.SelectMany(static v => v.CompleteReplicas, static (v, osd) => (osd, GetShare(v)))
+            .AggregateBy(static s => s.osd, 0.0, static (sum, s) => sum + s.Item2).ToDictionary();
+        Func<PgId, OsdId[]> place = SafetyPolicy.GetEventualPlacement(map);
+        (Dictionary<OsdId, double> used, HashSet<OsdId> receiving) = ([], []);
         foreach (PgView view in seen.Pgs)
         {
-            OsdId[] target = place(view.Pg);
-            (OsdId[] leaving, OsdId[] joining) = ([.. view.Mapping.Acting.Except(target)], [.. target.Except(view.Mapping.Acting)]);
-            foreach ((OsdId from, OsdId to) in leaving.Zip(joining))
+            OsdId[] holders = [.. view.CompleteReplicas];
+            double[] sizes = [.. holders.Where(stats.ContainsKey).Select(o => stats[o].UsedBytes * GetShare(view) / shares[o]).Order()];
+            foreach (OsdId target in place(view.Pg).Where(stats.ContainsKey))
             {
-                double bytes = (double)(stats.GetValueOrDefault(from)?.UsedBytes ?? 0) / pgCounts[from];
-                (growth[from], growth[to]) = (growth.GetValueOrDefault(from) - bytes, growth.GetValueOrDefault(to) + bytes);
-            }
-
-            foreach (OsdId additional in joining.Skip(leaving.Length))
-            {
-                growth[additional] = growth.GetValueOrDefault(additional) + (view.Stat?.Bytes ?? 0);
+                used[target] = used.GetValueOrDefault(target) + (sizes.Length == 0 ? GetShare(view) : sizes[(sizes.Length - 1) / 2]);
+                _ = !holders.Contains(target) && receiving.Add(target);
             }
         }
 
-        return growth.Where(g => g.Value > 0 && stats.GetValueOrDefault(g.Key)?.CapacityBytes > 0)
-            .Where(g => GetWeight(after, g.Key) <= GetWeight(before, g.Key))
-            .Select(g => (Osd: g.Key, Full: (stats[g.Key].UsedBytes + g.Value) / stats[g.Key].CapacityBytes))
-            .DefaultIfEmpty().Max(Comparer<(OsdId Osd, double Full)>.Create(static (a, b) => (a.Full, a.Osd).CompareTo((b.Full, b.Osd))));
+        return receiving.Select(o => (used[o] / stats[o].CapacityBytes, o)).DefaultIfEmpty().Max();
     }
 
     /// <summary>
