@@ -133,6 +133,43 @@ public sealed class SpaceReclaimerTests
             Submit(store, [.. Enumerable.Range(0, count).Select(static i => new RemoveObject(GetId(i)))]);
     }
 
+    /// <summary>A tombstone is as large as such a record, and the segments that could make room for it all have live data.</summary>
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(0, true)]
+    [InlineData(0.6, false)]
+    [InlineData(0.6, true)]
+    public async Task A_store_that_is_full_of_long_omap_keys_can_be_emptied(double fragmentedShare, bool removesKeys)
+    {
+        StoreOptions options = Options with { CapacityBytes = 28 << 20, MaxWalBytes = 2 << 20 };
+        FaultDevice.Create(_storage).Dispose();
+        IBlockStorage Open() => new DeviceStorage(_storage.Open(FaultDevice.Name, create: false));
+        ObjectStore.Create(Open(), TemporaryStore.Identity, options);
+        await using ObjectStore store = ObjectStore.Open(Open(), options);
+        await Submit(store, new CreateCollection());
+        (Random random, int blocks) = (new(1), (int)(store.Usage.TotalBytes * fragmentedShare / 4096));
+        foreach (int[] some in Enumerable.Range(0, 4 * blocks).Select(i => i < blocks ? i : random.Next(blocks)).Chunk(16))
+        {
+            await Submit(store, [.. some.Select(static i => new WriteData(new(1, "", "data"), (ulong)i * 4096, new byte[4096]))]);
+        }
+
+        List<string> keys = [];
+        await FillAsync(store, _ =>
+        {
+            keys.Add(random.GetHexString(1000));
+            return new SetOmap(Id, keys[^1], Array.Empty<byte>());
+        });
+        foreach (string[] some in keys.Chunk(removesKeys ? 100 : keys.Count))
+        {
+            await Submit(store, removesKeys ? [.. some.Select(static key => new RemoveOmap(Id, key))] : [new RemoveObject(Id)]);
+        }
+
+        while (store.Usage.UsedRatio > fragmentedShare + 0.25)
+        {
+            await store.CheckpointAsync().WaitAsync(Testing.Hang.Limit);
+        }
+    }
+
     private static async Task<int> FillAsync(ObjectStore store, Func<int, StoreOp> create)
     {
         for (int count = 0; ; count++)

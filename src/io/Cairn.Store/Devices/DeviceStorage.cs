@@ -62,6 +62,8 @@ internal sealed class DeviceStorage : IBlockStorage
 
     public long FreeBytes => Device.MaxSpace - _layout.GetUnitOffset(_layout.Units - _free.Count);
 
+    public long UnallocatedBytes => Math.Min(FreeBytes, (long)_free.Count * _layout.UnitBytes);
+
     public bool HasSharedSync => true;
 
     /// <summary>The number of bytes available to files.</summary>

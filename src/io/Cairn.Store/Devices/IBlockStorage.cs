@@ -21,6 +21,9 @@ internal interface IBlockStorage : IDisposable
     /// </summary>
     long FreeBytes => long.MaxValue;
 
+    /// <summary>The space that files can still get, which is also limited by the size of a device.</summary>
+    long UnallocatedBytes => FreeBytes;
+
     /// <summary>The size of the separate device for the WAL and index, or null if they share the data device.</summary>
     long? FastBytes => null;
 

@@ -53,6 +53,13 @@ internal static class StoreLoader
 
             return engine;
         }
+        catch (DiskFullException e) when (engine.Manifest.LegacyRuns is not null)
+        {
+            engine.Dispose();
+            throw new DiskFullException(
+                $"not enough free space to convert the index to the current format ({e.Message}). The store is unchanged: start the "
+                + "previous release and remove objects, or rebuild this OSD from its peers with 'cairn osd replace'");
+        }
         catch
         {
             engine.Dispose();

@@ -22,6 +22,17 @@ internal sealed class StoreSpace(EngineContext engine)
     /// <summary>Whether the index is so large that the space of deleted records should be reclaimed soon.</summary>
     public bool IsIndexNearlyFull => IndexUsage > 0.75 || (ExcessIndexBytes > TotalBytes / 16 && UsedBytes > TotalBytes / 10 * 9);
 
+    /// <summary>
+    /// Whether the index has grown so far that little more than the next checkpoint and one step of a merge would fit. Removals get it
+    /// there, because they are always accepted and a tombstone can be as large as its record.
+    /// </summary>
+    public bool IsIndexOutOfSpace => IndexUsage > 1.25 || (ExcessIndexBytes > 0 && IndexGrowthBytes < 8L * engine.Segments.SegmentBytes);
+
+    /// <summary>The space that the index can get on a single device without waiting for the cleaner.</summary>
+    public long IndexGrowthBytes => _maxIndexBytes is null
+        ? Math.Min(engine.Storage.UnallocatedBytes, long.MaxValue / 2) + engine.Segments.SpareBytes
+        : long.MaxValue;
+
     /// <summary>The maximum amount of data, and of index beyond its own share, that the store accepts.</summary>
     public long TotalBytes
     {

@@ -51,7 +51,10 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         }
 
         IReadOnlyList<IndexRun> runs = engine.Manifest.Runs;
-        if (FindMerge(runs, _merges.TryPeek(out Merge? outer) ? outer.End : 0) is >= 0 and var first)
+
+        // Only a merge with the oldest run frees the space of tombstones, so it is not interrupted when that space is needed.
+        bool mayStart = !_merges.TryPeek(out Merge? outer) || !engine.Space.IsIndexOutOfSpace;
+        if (mayStart && FindMerge(runs, outer?.End ?? 0) is >= 0 and var first)
         {
             _merges.Push(new Merge(first, runs.Count, Output: null));
             _skippedBeforeFullMerge = first == 0 ? engine.Index.TombstonesSkipped : _skippedBeforeFullMerge;
@@ -83,7 +86,8 @@ internal sealed class IndexRunCompactor(EngineContext engine)
             bool isSimilar = runs[i].Bytes <= newerBytes * MergeRatio || runs[i].Records <= newerRecords;
 
             // Space that is needed, and tombstones that scans keep skipping, cannot wait for that.
-            bool isForced = i == 0 && ((engine.Space.IsIndexNearlyFull && runs[0].Records <= newerRecords * NearlyFullMergeRatio)
+            bool isForced = i == 0 && (engine.Space.IsIndexOutOfSpace
+                || (engine.Space.IsIndexNearlyFull && runs[0].Records <= newerRecords * NearlyFullMergeRatio)
                 || engine.Index.TombstonesSkipped - _skippedBeforeFullMerge > Math.Max(MinSkippedTombstones, runs[0].Records));
             first = i < runs.Count - 1 && (isSimilar || isForced) ? i : first;
             (newerBytes, newerRecords) = (newerBytes + runs[i].Bytes, newerRecords + runs[i].Records);
@@ -119,7 +123,7 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         using PageSet pages = new(engine.TableFiles, engine.Buffers) { IsBlocking = true, IsDirect = true };
         using MergeCursor records =
             new([.. inputs.Select(run => new RunCursor(run, new TableReader(pages, cache: null), [], [byte.MaxValue], ReadaheadPages))]);
-        using IndexTableWriter writer = new(engine.TableFiles, () => engine.FreeSpaceForIndex(isUrgent: false));
+        using IndexTableWriter writer = new(engine.TableFiles, () => engine.FreeSpaceForIndex(isUrgent: engine.Space.IsIndexOutOfSpace));
         (long reads, long maxReads) = (0, (4 * engine.TableBytes / (ReadaheadPages * BlockFrame.PageBytes)) + (4 * inputs.Length));
         bool hasMore = records.MoveNext();
         for (long count = 0; hasMore && (count == 0 || (!writer.IsFull(engine.TableBytes) && reads < maxReads)); count++)

@@ -40,7 +40,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         _checkpointer = new Checkpointer(engine, commits);
         _compactor = new IndexRunCompactor(engine);
         _reclaimWorker = new BackgroundWorker("store-reclaim", _reclaimer.RunStep, Wake, e => engine.Fail(e));
-        _mergeWorker = new BackgroundWorker("store-merge", _compactor.RunStep, Wake, e => engine.Fail(e));
+        _mergeWorker = new BackgroundWorker("store-merge", RunMergeStep, Wake, e => engine.Fail(e));
     }
 
     public long BytesWritten => _destager.BytesWritten + _reclaimer.BytesWritten + _checkpointer.BytesWritten + _compactor.BytesWritten;
@@ -235,6 +235,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
             _engine.WalFileManager.PrepareNextFile(); // This uses the space that the checkpoint has freed.
         }
 
+        UpdateIndexSpaceWait();
         WakeReclaimerIfNeeded();
         if (_mergeWorker.IsIdle && _compactor.HasWork)
         {
@@ -252,6 +253,27 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
+    private void UpdateIndexSpaceWait()
+    {
+        bool wasWaiting = _engine.IsWaitingForIndexSpace;
+        _engine.IsWaitingForIndexSpace = _engine.Space.IsIndexOutOfSpace && (_compactor.HasWork || _reclaimer.ShouldClean);
+        if (wasWaiting && !_engine.IsWaitingForIndexSpace)
+        {
+            _engine.NotifyWaiters();
+        }
+    }
+
+    private bool RunMergeStep()
+    {
+        bool hasMore = _compactor.RunStep();
+        if (_engine.IsWaitingForIndexSpace)
+        {
+            Wake();
+        }
+
+        return hasMore;
+    }
+
     private void WakeReclaimerIfNeeded()
     {
         if (_reclaimWorker.IsIdle && _reclaimer.HasWork)
@@ -265,8 +287,13 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     {
         try
         {
-            _engine.WalFileManager.PrepareNextFile();
-            _engine.NotifyWaiters();
+            // A writer that is woken for nothing wakes this loop again, and the two would spin for as long as it has to wait.
+            if (!_engine.WalFileManager.IsNextReady)
+            {
+                _engine.WalFileManager.PrepareNextFile();
+                _engine.NotifyWaiters();
+            }
+
             return true;
         }
         catch (DiskFullException)
@@ -306,10 +333,9 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
             _reclaimer.OnSlotsReleased();
         }
 
-        // On a full device, a checkpoint has to fit into the few segments that are free.
-        long usual = _engine.Options.IndexMemoryBytes / 4;
-        bool isShortOfSpace = _engine.Storage.FastBytes is null && _engine.Storage.FreeBytes < 4 * usual;
-        _engine.MaxChangeBytes = isShortOfSpace ? Math.Min(usual, _engine.Segments.SegmentBytes / 2) : usual;
+        // On a full device, three checkpoints of twice this size can be under way before writers are stopped.
+        _engine.MaxChangeBytes = Math.Min(
+            _engine.Options.IndexMemoryBytes / 4, Math.Max(_engine.Space.IndexGrowthBytes / 16, _engine.Segments.SegmentBytes / 2));
         _engine.NotifyWaiters();
     }
 

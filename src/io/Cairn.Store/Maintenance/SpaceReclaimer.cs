@@ -31,10 +31,11 @@ internal sealed class SpaceReclaimer : IDisposable
     public long BytesWritten => _mover.BytesWritten;
 
     /// <summary>Whether a step would do anything. Its changes must fit into the next checkpoint.</summary>
-    public bool HasWork => !_engine.AreChangesAtLimit && (_garbage.HasWork || ShouldClean || ShouldDefragment);
+    public bool HasWork => !_engine.AreChangesAtLimit
+        && (ShouldClean || (!_engine.IsWaitingForIndexSpace && (_garbage.HasWork || ShouldDefragment)));
 
     /// <summary>Whether cleaning is needed and likely to reclaim space.</summary>
-    private bool ShouldClean => _engine.Segments.CleanerLag > 0
+    public bool ShouldClean => _engine.Segments.CleanerLag > 0
         && _engine.Segments.GarbageBytes - _engine.Segments.SegmentBytes > Volatile.Read(ref _unreclaimableBytes);
 
     private bool ShouldDefragment => Volatile.Read(ref _idleSequence) == (long)_engine.Sequence && !_engine.WasReadFromDisk
@@ -55,7 +56,7 @@ internal sealed class SpaceReclaimer : IDisposable
             return false;
         }
 
-        for (int i = 0; i < GarbageStepsPerSegment && !_engine.AreChangesAtLimit && _garbage.RunStep(); i++)
+        for (int i = 0; i < GarbageStepsPerSegment && !_engine.AreChangesAtLimit && !_engine.IsWaitingForIndexSpace && _garbage.RunStep(); i++)
         {
             _engine.CleanerPacer.Grant(null);
         }

@@ -103,6 +103,9 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// <summary>The number of bytes that can still be appended across all streams.</summary>
     public long FreeBytes => (long)FreeSlots * segmentBytes + _open.Sum(open => open is null ? 0L : segmentBytes - open.WriteOffset);
 
+    /// <summary>The size of the files of free slots that could be deleted without using the reserve.</summary>
+    public long SpareBytes => (long)Math.Max(0, _free.Count - ReservedSlots) * segmentBytes;
+
     public IReadOnlyList<Segment> All => _segments;
 
     /// <summary>The number of unreferenced bytes in used slots, which cleaning would reclaim.</summary>

@@ -127,7 +127,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             || pending.StagedBytes > 0 && engine.Staging.Count > 0
                 && engine.Staging.MemoryBytes + pending.StagedBytes > engine.MaxStagedBytes
             || commits.WalBytes > 2 * engine.MaxWalBytes
-            || engine.AreChangesAtLimit || engine.MergePacer.IsBlocking || (transaction.DataBytes > 0 && engine.CleanerPacer.IsBlocking);
+            || engine.AreChangesAtLimit || engine.IsWaitingForIndexSpace
+            || engine.MergePacer.IsBlocking || (transaction.DataBytes > 0 && engine.CleanerPacer.IsBlocking);
         return !isThrottled && TryAllocateExtents(pending);
     }
 
