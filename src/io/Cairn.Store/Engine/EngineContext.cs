@@ -97,7 +97,7 @@ internal sealed class EngineContext : IDisposable
     /// <summary>Whether all further changes must wait for the next checkpoint to begin.</summary>
     public bool AreChangesAtLimit => ChangeBytes > 2 * MaxChangeBytes;
 
-    /// <summary>Whether transactions and garbage collection must wait while merging or cleaning makes room for the index.</summary>
+    /// <summary>Whether transactions must wait while merging or cleaning makes room for the index.</summary>
     public bool IsWaitingForIndexSpace { get; set; }
 
     /// <summary>The size at which a table of the index is closed.</summary>

@@ -257,6 +257,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     {
         bool wasWaiting = _engine.IsWaitingForIndexSpace;
         _engine.IsWaitingForIndexSpace = _engine.Space.IsIndexOutOfSpace && (_compactor.HasWork || _reclaimer.ShouldClean);
+        _reclaimer.OnlyCleans = _engine.IsWaitingForIndexSpace || (_engine.Space.IsIndexNearlyFull && _compactor.HasWork);
         if (wasWaiting && !_engine.IsWaitingForIndexSpace)
         {
             _engine.NotifyWaiters();

@@ -31,8 +31,10 @@ internal sealed class SpaceReclaimer : IDisposable
     public long BytesWritten => _mover.BytesWritten;
 
     /// <summary>Whether a step would do anything. Its changes must fit into the next checkpoint.</summary>
-    public bool HasWork => !_engine.AreChangesAtLimit
-        && (ShouldClean || (!_engine.IsWaitingForIndexSpace && (_garbage.HasWork || ShouldDefragment)));
+    public bool HasWork => !_engine.AreChangesAtLimit && (ShouldClean || (!OnlyCleans && (_garbage.HasWork || ShouldDefragment)));
+
+    /// <summary>Whether other work must wait, because its tombstones and new records would fill the store before they are merged.</summary>
+    public bool OnlyCleans { get; set; }
 
     /// <summary>Whether cleaning is needed and likely to reclaim space.</summary>
     public bool ShouldClean => _engine.Segments.CleanerLag > 0
@@ -56,7 +58,7 @@ internal sealed class SpaceReclaimer : IDisposable
             return false;
         }
 
-        for (int i = 0; i < GarbageStepsPerSegment && !_engine.AreChangesAtLimit && !_engine.IsWaitingForIndexSpace && _garbage.RunStep(); i++)
+        for (int i = 0; i < GarbageStepsPerSegment && !_engine.AreChangesAtLimit && !OnlyCleans && _garbage.RunStep(); i++)
         {
             _engine.CleanerPacer.Grant(null);
         }
@@ -69,7 +71,7 @@ internal sealed class SpaceReclaimer : IDisposable
                 Volatile.Write(ref _unreclaimableBytes, _engine.Segments.GarbageBytes);
             }
         }
-        else if (ShouldDefragment)
+        else if (!OnlyCleans && ShouldDefragment)
         {
             _engine.CleanerPacer.Grant(null);
             if (!_defragmenter.RunStep())
