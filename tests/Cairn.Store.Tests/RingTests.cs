@@ -91,6 +91,29 @@ public sealed class RingTests
     }
 
     [Fact]
+    public async Task Cold_reads_fill_the_page_cache_slowly_until_it_has_all_of_the_data()
+    {
+        await using ObjectStore store = await OpenAsync(new FaultStorage());
+        (FaultRing ring, Random random) = (new(), new(1));
+        int[] blocks = [.. Enumerable.Range(1, (Data.Length / 4096) - 1)];
+        List<int> misses = [];
+        while (misses is not [.., 0] && misses.Count < 100)
+        {
+            int before = ring.Reads;
+            random.Shuffle(blocks);
+            foreach (int block in blocks)
+            {
+                (await ring.RunOnLoop(() => store.ReadAsync(Pg, Id, (ulong)block * 4096, 4000, CancellationToken.None)))!.Dispose();
+            }
+
+            misses.Add(ring.Reads - before);
+        }
+
+        Assert.InRange(misses[1], blocks.Length / 2, blocks.Length);
+        Assert.Equal(0, misses[^1]);
+    }
+
+    [Fact]
     public async Task Closing_the_store_waits_for_a_read_on_the_thread_pool()
     {
         var disk = new FaultStorage();

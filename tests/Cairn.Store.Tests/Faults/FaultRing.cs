@@ -58,14 +58,22 @@ internal sealed class FaultRing(bool isPolled = true) : DiskRing
         }
     }
 
-    internal override void Read(FileLocation from, IoBuffer buffer, IRingWaiter waiter)
+    internal override void Read(FileLocation from, IoBuffer buffer, IRingWaiter waiter, bool usesPageCache = true)
     {
         Interlocked.Increment(ref _reads);
         Enqueue(waiter, () =>
         {
             unsafe
             {
-                from.File.ReadBuffered(from.Offset, new Span<byte>(buffer.Start, buffer.Length));
+                Span<byte> bytes = new(buffer.Start, buffer.Length);
+                if (usesPageCache)
+                {
+                    from.File.ReadBuffered(from.Offset, bytes);
+                }
+                else
+                {
+                    from.File.Read(from.Offset, bytes);
+                }
             }
 
             return buffer.Length;

@@ -28,8 +28,8 @@ internal sealed class ObjectReader
     private const int MaxSequentialReadBytes = 256 << 10;
 
     /// <summary>
-    /// After this many consecutive misses, the page cache is probed only once every <see cref="ProbeInterval"/> reads. A failed probe sends
-    /// its block to the disk on its own, whereas a ring submits many together. A ring read also finds cached blocks, only slightly later.
+    /// After this many consecutive misses, only one in <see cref="ProbeInterval"/> reads uses the page cache. Filling it costs a fifth of
+    /// the CPU time of a read, and data that is rarely read again would evict the index from it.
     /// </summary>
     private const int MissThreshold = 4;
 
@@ -153,26 +153,24 @@ internal sealed class ObjectReader
         StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, Onode onode)
     {
         DiskRing? ring = DiskRing.Current;
-        if (ring is null || _consecutiveMisses < MissThreshold || _consecutiveMisses % ProbeInterval == 0)
+        bool usesPageCache = ring is null || _consecutiveMisses < MissThreshold || _consecutiveMisses % ProbeInterval == 0;
+        if (usesPageCache && TryReadFromPageCache(buffer, memory.Span, count, stored, onode))
         {
-            if (TryReadFromPageCache(buffer, memory.Span, count, stored, onode))
-            {
-                _consecutiveMisses = 0;
-                return new ValueTask<StoreBuffer?>(buffer);
-            }
+            _consecutiveMisses = 0;
+            return new ValueTask<StoreBuffer?>(buffer);
         }
 
         _consecutiveMisses++;
         return new ValueTask<StoreBuffer?>(ring is not null && RingRead.CanSubmit(ring, stored) && TryRegisterRingRead()
-            ? ReadViaRing(ring, buffer, memory, count, stored, onode)
+            ? ReadViaRing(ring, buffer, memory, count, stored, onode, usesPageCache ? PageCacheMode.Fill : PageCacheMode.Bypass)
             : ReadOnThreadPool(buffer, memory, count, stored, CacheMode.Random, onode));
     }
 
     private Task<StoreBuffer?> ReadViaRing(
-        DiskRing ring, StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, Onode onode)
+        DiskRing ring, StoreBuffer buffer, Memory<byte> memory, int count, List<ExtentRead> stored, Onode onode, PageCacheMode pageCache)
     {
         var done = new TaskCompletionSource<StoreBuffer?>();
-        new RingRead(_engine.Buffers, _disk, memory, new ReadContext(onode, PageCacheMode.Fill, _cache), succeeded =>
+        new RingRead(_engine.Buffers, _disk, memory, new ReadContext(onode, pageCache, _cache), succeeded =>
         {
             if (succeeded)
             {

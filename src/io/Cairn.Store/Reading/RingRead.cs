@@ -36,7 +36,9 @@ internal sealed class RingRead
             AlignedBuffer buffer = _buffers.Rent(length);
             try
             {
-                ring.Read(FindLocation(piece)!.Value, buffer.AsIoBuffer(length), new ExtentReadWaiter(this, piece, buffer));
+                ring.Read(
+                    FindLocation(piece)!.Value, buffer.AsIoBuffer(length), new ExtentReadWaiter(this, piece, buffer),
+                    usesPageCache: _context.PageCache == PageCacheMode.Fill);
             }
             catch (Exception e) when (e is IOException or ObjectDisposedException)
             {

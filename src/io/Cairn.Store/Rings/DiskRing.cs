@@ -29,8 +29,8 @@ public abstract class DiskRing
 
     internal abstract bool IsBusy { get; }
 
-    /// <summary>Starts a read through the kernel's page cache.</summary>
-    internal abstract void Read(FileLocation from, IoBuffer buffer, IRingWaiter waiter);
+    /// <summary>Starts a read of whole blocks.</summary>
+    internal abstract void Read(FileLocation from, IoBuffer buffer, IRingWaiter waiter, bool usesPageCache = true);
 
     /// <summary>
     /// Starts writing one or two pieces. They are on stable storage when the waiter is notified, but earlier writes may not be.

@@ -78,9 +78,9 @@ public sealed unsafe class IoUringDiskRing : DiskRing, IDisposable
         NativeMemory.Free(_pieces);
     }
 
-    internal override void Read(FileLocation from, IoBuffer buffer, IRingWaiter waiter)
+    internal override void Read(FileLocation from, IoBuffer buffer, IRingWaiter waiter, bool usesPageCache = true)
     {
-        SafeFileHandle file = ((PosixBlockFile)from.File).CachedHandle;
+        SafeFileHandle file = usesPageCache ? ((PosixBlockFile)from.File).CachedHandle : ((PosixBlockFile)from.File).Handle;
         lock (_lock)
         {
             _queues.Prepare(CreateSubmission(file, from.Offset, waiter) with
