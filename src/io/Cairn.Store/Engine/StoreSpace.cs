@@ -19,6 +19,9 @@ internal sealed class StoreSpace(EngineContext engine)
     /// <summary>The fraction of the fast device's space for the index that is in use, or 0 if there is no fast device.</summary>
     public double IndexUsage => _maxIndexBytes is { } max ? (double)engine.Manifest.RunBytes / Math.Max(max, 1) : 0;
 
+    /// <summary>Whether the index makes up a noticeable part of the usage.</summary>
+    public bool IsIndexLarge => IndexUsage > 0.25 || ExcessIndexBytes > 0;
+
     /// <summary>Whether the index is so large that the space of deleted records should be reclaimed soon.</summary>
     public bool IsIndexNearlyFull => IndexUsage > 0.75 || (ExcessIndexBytes > TotalBytes / 16 && UsedBytes > TotalBytes / 10 * 9);
 

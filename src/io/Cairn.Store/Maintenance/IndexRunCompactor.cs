@@ -16,6 +16,8 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     /// </summary>
     private const int MergeRatio = 2;
 
+    /// <summary>The same for the records of the oldest run, if its dead ones may count as usage, and if the store is nearly full.</summary>
+    private const int LargeIndexMergeRatio = 4;
     private const int NearlyFullMergeRatio = 16;
 
     /// <summary>Every lookup checks every run, so with more than this, writers have to wait for merges.</summary>
@@ -79,15 +81,16 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     /// <returns>The index of the oldest run that should be merged with all newer ones, or -1.</returns>
     private int FindMerge(IReadOnlyList<IndexRun> runs, int lowest)
     {
-        (int first, long newerBytes, long newerRecords) = (-1, 0, 0);
+        (StoreSpace space, int first, long newerBytes, long newerRecords) = (engine.Space, -1, 0, 0);
         for (int i = runs.Count - 1; i >= lowest; i--)
         {
             // Tombstones are small, but each frees a record of an older run.
             bool isSimilar = runs[i].Bytes <= newerBytes * MergeRatio || runs[i].Records <= newerRecords;
 
             // Space that is needed, and tombstones that scans keep skipping, cannot wait for that.
-            bool isForced = i == 0 && (engine.Space.IsIndexOutOfSpace
-                || (engine.Space.IsIndexNearlyFull && runs[0].Records <= newerRecords * NearlyFullMergeRatio)
+            bool isForced = i == 0 && (space.IsIndexOutOfSpace
+                || (space.IsIndexNearlyFull && runs[0].Records <= newerRecords * NearlyFullMergeRatio)
+                || (space.IsIndexLarge && runs[0].Records <= newerRecords * LargeIndexMergeRatio)
                 || engine.Index.TombstonesSkipped - _skippedBeforeFullMerge > Math.Max(MinSkippedTombstones, runs[0].Records));
             first = i < runs.Count - 1 && (isSimilar || isForced) ? i : first;
             (newerBytes, newerRecords) = (newerBytes + runs[i].Bytes, newerRecords + runs[i].Records);
