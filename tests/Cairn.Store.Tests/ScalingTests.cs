@@ -40,6 +40,29 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
         ["split"] = static s => Submit(s, new SplitCollection(new PgId(1, 1), 2)),
     };
 
+    /// <summary>On a device, each sync of the directory writes an entry for every file.</summary>
+    [Theory]
+    [InlineData(4000)]
+    [InlineData(400_000)]
+    public void A_new_segment_costs_a_bounded_part_of_the_file_table(int slots)
+    {
+        const int Added = 500;
+        (FaultStorage storage, long entries) = (new(), 0);
+        storage.Fault = (call, _) => entries += call == DiskCall.SyncDirectory ? slots : 0;
+        using SegmentTable segments = new(storage, segmentBytes: 4096, slots + (2 * Added), otherBytes: 0);
+        Enumerable.Range(0, slots).ToList().ForEach(segments.RetainForReplay);
+        for (int i = 0; i < Added; i++)
+        {
+            segments.TryAllocate(AppendStream.Bulk, 4096);
+            if (segments.AcquireForPreallocation() is [_, ..] batch)
+            {
+                batch.Zip(segments.PreallocateFiles(batch)).ToList().ForEach(s => segments.ReturnSlot(s.First, s.Second));
+            }
+        }
+
+        Assert.InRange(entries / Added, 1, 8192);
+    }
+
     [Theory]
     [MemberData(nameof(Names))]
     public async Task An_operation_costs_the_same_and_reads_nothing_under_the_lock(string name) => await AssertFlat(async storage =>

@@ -190,8 +190,8 @@ public sealed class SegmentReuseTests
         using var storage = new DeviceStorage(FaultDevice.Create(disk));
         using var segments = new SegmentTable(storage, segmentBytes: 512 << 10, slotCount: 40, otherBytes: 0);
         segments.TryAllocate(AppendStream.Bulk, 4096); // Make the store non-empty.
-        Segment segment = (forWal ? segments.AcquireForPrezeroing() : segments.AcquireForPreallocation())!;
-        segments.ReturnSlot(segment, forWal ? segments.PrepareForWal(segment) : segments.PreallocateFile(segment));
+        Segment segment = forWal ? segments.AcquireForPrezeroing()! : segments.AcquireForPreallocation()[0];
+        segments.ReturnSlot(segment, forWal ? segments.PrepareForWal(segment) : segments.PreallocateFiles([segment])[0]);
 
         using var after = new DeviceStorage(disk.Copy().Open(FaultDevice.Name, create: false));
         Assert.True(after.Exists(SegmentTable.GetFileName(segment.Slot)));
@@ -253,9 +253,9 @@ public sealed class SegmentReuseTests
         var storage = new FaultStorage { FreeBytes = 48 * SegmentBytes };
         using var segments = new SegmentTable(storage, SegmentBytes, slotCount: 80, otherBytes: 0);
         segments.TryAllocate(AppendStream.Bulk, SegmentBytes);
-        while (segments.AcquireForPreallocation() is { } segment)
+        while (segments.AcquireForPreallocation() is [var segment])
         {
-            segments.ReturnSlot(segment, segments.PreallocateFile(segment));
+            segments.ReturnSlot(segment, segments.PreallocateFiles([segment])[0]);
         }
 
         int needed = 3; // One each for the WAL, destaging and cleaning.

@@ -216,7 +216,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     {
         if (!_engine.Segments.NeedsCheckpoint)
         {
-            PreallocateSegment();
+            PreallocateSegments();
         }
 
         bool isReady = TryPrepareWal();
@@ -341,45 +341,48 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     }
 
     /// <summary>
-    /// Creates a segment's file before it is needed. Creating a file may block on the file system's journal, which would stall writers.
+    /// Creates the files of segments before they are needed. That may block on the file system's journal, which would stall writers.
     /// </summary>
-    private void PreallocateSegment() => TryPrepareSegmentFile(_engine.Segments.AcquireForPreallocation, _engine.Segments.PreallocateFile);
+    private void PreallocateSegments() => TryPrepareFiles(_engine.Segments.AcquireForPreallocation, _engine.Segments.PreallocateFiles);
 
     /// <summary>Pre-zeroes one more segment for the WAL.</summary>
     /// <returns>False if enough are ready, or if the WAL uses no segments.</returns>
-    private bool PrezeroSegment() =>
-        _engine.WalFileManager.SegmentsHeld > 0
-            && TryPrepareSegmentFile(_engine.Segments.AcquireForPrezeroing, _engine.Segments.PrepareForWal);
+    private bool PrezeroSegment() => _engine.WalFileManager.SegmentsHeld > 0 && TryPrepareFiles(
+        () => _engine.Segments.AcquireForPrezeroing() is { } segment ? [segment] : [],
+        segments => Array.ConvertAll(segments, _engine.Segments.PrepareForWal));
 
-    private bool TryPrepareSegmentFile(Func<Segment?> acquire, Func<Segment, IBlockFile> prepare)
+    private bool TryPrepareFiles(Func<Segment[]> acquire, Func<Segment[], IBlockFile[]> prepare)
     {
-        Segment? segment;
+        Segment[] segments;
         lock (_engine.StoreLock)
         {
-            segment = acquire();
+            segments = acquire();
         }
 
-        if (segment is null)
+        if (segments.Length == 0)
         {
             return false;
         }
 
-        IBlockFile? file = null;
+        IBlockFile[]? files = null;
         try
         {
-            file = prepare(segment);
+            files = prepare(segments);
         }
         catch (DiskFullException)
         {
-            // There is no space for the file. The segment table is updated below.
+            // There is no space for the files. The segment table is updated below.
         }
 
         lock (_engine.StoreLock)
         {
-            _engine.Segments.ReturnSlot(segment, file);
+            for (int i = 0; i < segments.Length; i++)
+            {
+                _engine.Segments.ReturnSlot(segments[i], files?[i]);
+            }
         }
 
-        return file is not null;
+        return files is not null;
     }
 
     private StoreFailedException CreateStoppedException() =>

@@ -39,6 +39,12 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     private const int PreallocatedSlots = 3;
 
     /// <summary>
+    /// Adding files rewrites the file table of a device. This fraction of them is added at a time, which keeps the cost for each constant,
+    /// and leaves enough of them ready that no writer has to do it under the lock.
+    /// </summary>
+    private const int PreallocationDivisor = 4096;
+
+    /// <summary>
     /// The minimum number of segments pre-zeroed for the WAL while the disk is idle. The WAL fills this many between two checkpoints.
     /// </summary>
     private const int MinPrezeroedSegments = 8;
@@ -268,36 +274,36 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// </summary>
     public bool NeedsPreallocation => (_open[0] ?? _open[1] ?? _open[2]) is not null && (IsLowOnSpace
         ? _free.Count < CleanerSlots + SlotsForDestaging && AllocatedSlots < _slotsAvailable
-        : _free.Count < (FreeSlots > _slotsAvailable / 2 ? PreallocatedSlots : 1) && FreeSlots > CleanerSlots + 1);
+        : _free.Count < (FreeSlots > _slotsAvailable / 2 ? PreallocatedSlots : 1) + (AllocatedSlots / PreallocationDivisor)
+            && FreeSlots > CleanerSlots + 1 && AllocatedSlots < _slotsAvailable);
 
     /// <summary>
-    /// Acquires a slot whose file should be preallocated now. The caller calls <see cref="PreallocateFile"/> without the lock, and then
-    /// returns the slot with <see cref="ReturnSlot"/>.
+    /// Acquires the slots whose files should be preallocated now, if any. The caller calls <see cref="PreallocateFiles"/> without the lock,
+    /// and then returns each slot with <see cref="ReturnSlot"/>.
     /// </summary>
-    /// <returns>The slot, or null if no preallocation is needed.</returns>
-    public Segment? AcquireForPreallocation()
+    public Segment[] AcquireForPreallocation()
     {
         RefreshAvailableSlots();
-        if (!NeedsPreallocation)
-        {
-            return null;
-        }
-
-        return Acquire(NextNewSlot);
+        int count = NeedsPreallocation ? Math.Min(1 + (AllocatedSlots / PreallocationDivisor), _slotsAvailable - AllocatedSlots) : 0;
+        return [.. Enumerable.Range(0, count).Select(_ => Acquire(NextNewSlot))];
     }
 
     /// <summary>
-    /// Creates the file of an acquired slot, and only reserves its space. Zero-filling it would make later syncs cheaper, but would double
-    /// the disk writes for bulk data.
+    /// Creates the files of acquired slots, and only reserves their space. Zero-filling them would make later syncs cheaper, but would
+    /// double the disk writes for bulk data.
     /// </summary>
-    public IBlockFile PreallocateFile(Segment segment)
+    public IBlockFile[] PreallocateFiles(Segment[] segments)
     {
-        IBlockFile file = storage.Open(GetFileName(segment.Slot), create: true);
-        segment.IsPrewritten = file.Length >= segmentBytes; // Created by an earlier process.
-        file.Allocate(0, segmentBytes);
-        file.Sync();
+        IBlockFile[] files = Array.ConvertAll(segments, segment =>
+        {
+            IBlockFile file = storage.Open(GetFileName(segment.Slot), create: true);
+            segment.IsPrewritten = file.Length >= segmentBytes; // Created by an earlier process.
+            file.Allocate(0, segmentBytes);
+            return file;
+        });
+        Array.ForEach(storage.HasSharedSync ? files[..1] : files, static file => file.Sync());
         storage.SyncDirectory(DirectoryName);
-        return file;
+        return files;
     }
 
     /// <summary>Acquires a free slot whose file should be deleted. The caller does that without the lock, and returns the slot.</summary>
