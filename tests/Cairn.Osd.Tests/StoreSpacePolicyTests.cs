@@ -5,6 +5,7 @@ using Cairn.Osd.Maps;
 using Cairn.Pg.Inputs;
 using Cairn.Store;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
 
 namespace Cairn.Osd.Tests;
 
@@ -29,7 +30,7 @@ public sealed class StoreSpacePolicyTests
                 FullRatio = 0.95,
                 BackfillfullRatio = 0.90,
             }]);
-        StoreSpacePolicy space = new(store, maps, TimeProvider.System, NullLogger.Instance);
+        StoreSpacePolicy space = new(store, maps, new FakeTimeProvider(), NullLogger.Instance);
         List<StoreFullness> seen = [];
         for (int i = 0; i < 10; i++)
         {
@@ -66,6 +67,21 @@ public sealed class StoreSpacePolicyTests
         }
 
         Assert.True(space.HasSpaceFor(150 << 20, isLogged: true)); // The headroom is still free.
+    }
+
+    [Fact]
+    public void A_burst_of_writes_does_not_leave_a_store_full_below_the_ratio()
+    {
+        IObjectStore store = DispatchProxy.Create<IObjectStore, UsageStub>();
+        ((UsageStub)(object)store).Used = (long)(Total * 0.95) - (1 << 20);
+        SharedMapCache maps = new();
+        maps.Initialize([new OsdMap { Fsid = Guid.Empty, Crush = CrushMap.CreateDefault(), Epoch = new Epoch(1), FullRatio = 0.95 }]);
+        FakeTimeProvider time = new();
+        StoreSpacePolicy space = new(store, maps, time, NullLogger.Instance);
+        space.AddPendingBytes(2 << 20);
+        Assert.True(space.IsFull);
+        time.Advance(TimeSpan.FromSeconds(1));
+        Assert.False(space.IsFull);
     }
 
     public class UsageStub : DispatchProxy

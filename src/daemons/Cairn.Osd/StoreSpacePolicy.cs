@@ -25,6 +25,7 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
     /// <summary>Recent writes are counted for one to two periods of this length.</summary>
     private const long AccountingDelayMs = 500;
 
+    private long _fullAtMs;
     private long _windowStartMs;
     private long _currentWindowBytes;
     private long _previousWindowBytes;
@@ -48,9 +49,16 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
             OsdMap map = maps.Newest;
             long headroom = GetHeadroom(raw);
             double limit = usage.TotalBytes * map.FullRatio;
-            // A full store stays full until there is space for more than the next write. Otherwise the state would flap, and all PGs would
-            // have to be notified each time.
-            bool full = usage.UsedBytes + Math.Min(PendingBytes, headroom) >= limit - (_wasFull ? headroom / 16 : 0);
+            double excess = usage.UsedBytes + Math.Min(PendingBytes, headroom) - limit;
+            long now = time.GetMonotonicMs();
+            if (excess >= 0)
+            {
+                Interlocked.Exchange(ref _fullAtMs, now);
+            }
+
+            // A full store stays full briefly unless there is space for more than the next write. Otherwise the state would flap, and all
+            // PGs would have to be notified each time.
+            bool full = excess >= (_wasFull && now - Interlocked.Read(ref _fullAtMs) < AccountingDelayMs ? -headroom / 16 : 0);
             if (full && !_wasFull)
             {
                 logger.StoreFull((int)(usage.UsedRatio * 100));
