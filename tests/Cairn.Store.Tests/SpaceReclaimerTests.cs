@@ -170,6 +170,46 @@ public sealed class SpaceReclaimerTests
         }
     }
 
+    /// <summary>The removed records are a small part of the index by count, and most of it by size.</summary>
+    [Theory]
+    [InlineData(0.6)]
+    [InlineData(0.95)]
+    public async Task An_idle_store_frees_the_space_of_a_few_large_omap_values(double usedRatio)
+    {
+        StoreOptions options = Options with { CapacityBytes = 28 << 20, MaxWalBytes = 2 << 20, IdleTimeout = TimeSpan.FromMilliseconds(1) };
+        ObjectStore.Create(_storage, TemporaryStore.Identity, options);
+        await using ObjectStore store = ObjectStore.Open(_storage, options);
+        await Submit(store, new CreateCollection());
+        foreach (int[] keys in Enumerable.Range(0, 30_000).Chunk(1000))
+        {
+            await Submit(store, [.. keys.Select(static key => new SetOmap(Id, $"small {key}", Array.Empty<byte>()))]);
+        }
+
+        List<StoreOp> removals = [];
+        while (store.Usage.UsedRatio < usedRatio)
+        {
+            await Submit(store, new SetOmap(Id, $"large {removals.Count}", new byte[100_000]));
+            await store.CheckpointAsync();
+            removals.Add(new RemoveOmap(Id, $"large {removals.Count}"));
+        }
+
+        await Submit(store, [.. removals]);
+        Assert.True(SpinWait.SpinUntil(() => store.Usage.UsedRatio < 0.2, Testing.Hang.Limit), $"{store.Usage}");
+    }
+
+    [Fact]
+    public async Task An_idle_store_does_not_count_overwritten_data_twice()
+    {
+        StoreOptions options = Options with { CapacityBytes = 28 << 20, IdleTimeout = TimeSpan.FromMilliseconds(1) };
+        ObjectStore.Create(_storage, TemporaryStore.Identity, options);
+        await using ObjectStore store = ObjectStore.Open(_storage, options);
+        await Submit(store, new CreateCollection(), new WriteData(Id, 0, new byte[1 << 20]));
+        await store.CheckpointAsync();
+        long used = store.Usage.UsedBytes;
+        await Submit(store, [.. Enumerable.Range(0, 32).Select(static i => new WriteData(Id, (ulong)i * 8192, new byte[4096]))]);
+        Assert.True(SpinWait.SpinUntil(() => store.Usage.UsedBytes == used, Testing.Hang.Limit), $"{store.Usage} instead of {used}");
+    }
+
     private static async Task<int> FillAsync(ObjectStore store, Func<int, StoreOp> create)
     {
         for (int count = 0; ; count++)

@@ -20,7 +20,7 @@ public static partial class KnownOptions
         },
         new("osd_store_block", OptionKind.Text, "",
             "Block device on which mkfs creates the object store. The entire device is used. If empty, "
-            + "the store is a sparse file of up to osd_store_size in osd_data."),
+            + "the store is a sparse file in osd_data that allocates up to osd_store_size."),
         new("osd_store_db", OptionKind.Text, "",
             "DB device on which mkfs places the store's write-ahead log and index. The entire device is used. If empty, "
             + "they are stored on the data device."),

@@ -13,6 +13,9 @@ internal sealed record IndexTable(ulong Id, int LeafPages, int RootPage, int Pag
 {
     public long Bytes => (long)Pages * BlockFrame.PageBytes;
 
+    /// <summary>The mean size of a record. The last leaf is left out, because it may be nearly empty.</summary>
+    public long RecordBytes => (LeafPages - 1L) * BlockFrame.PageBytes / Records;
+
     public int FilterPages => BloomFilter.GetPageCount(Records);
 
     public static string GetFileName(ulong id) => $"index/{id:x12}.run";

@@ -37,10 +37,15 @@ internal sealed class IndexRunCompactor(EngineContext engine)
 
     private long _skippedBeforeFullMerge;
 
+    /// <summary>The last checkpoint after which writes paused.</summary>
+    private long _pausedCheckpoint = -1;
+
     public long BytesWritten { get; private set; }
 
     public bool HasWork =>
         engine.Manifest.Checkpoint != _diskFullCheckpoint && (_merges.Count > 0 || FindMerge(engine.Manifest.Runs, 0) >= 0);
+
+    public void OnWritesPaused() => Volatile.Write(ref _pausedCheckpoint, (long)engine.Manifest.Checkpoint);
 
     /// <summary>Writes one table. If the disk has no space for it, the old runs remain in use.</summary>
     /// <returns>False if there was nothing to do.</returns>
@@ -91,6 +96,7 @@ internal sealed class IndexRunCompactor(EngineContext engine)
             bool isForced = i == 0 && (space.IsIndexOutOfSpace
                 || (space.IsIndexNearlyFull && runs[0].Records <= newerRecords * NearlyFullMergeRatio)
                 || (space.IsIndexLarge && runs[0].Records <= newerRecords * LargeIndexMergeRatio)
+                || (space.IsIndexLarge && IsWorthMergingWhileIdle(runs, newerRecords))
                 || engine.Index.TombstonesSkipped - _skippedBeforeFullMerge > Math.Max(MinSkippedTombstones, runs[0].Records));
             first = i < runs.Count - 1 && (isSimilar || isForced) ? i : first;
             (newerBytes, newerRecords) = (newerBytes + runs[i].Bytes, newerRecords + runs[i].Records);
@@ -98,6 +104,11 @@ internal sealed class IndexRunCompactor(EngineContext engine)
 
         return first;
     }
+
+    /// <summary>A few tombstones may hide most of the index if its records differ in size. Only a merge can tell.</summary>
+    private bool IsWorthMergingWhileIdle(IReadOnlyList<IndexRun> runs, long newerRecords) =>
+        Volatile.Read(ref _pausedCheckpoint) == (long)engine.Manifest.Checkpoint && (engine.Space.IsIndexNearlyFull
+            || runs.SelectMany(static run => run.Tables).Any(t => runs[0].Bytes <= newerRecords * t.RecordBytes * LargeIndexMergeRatio));
 
     private void Continue(Merge merge, IReadOnlyList<IndexRun> runs)
     {

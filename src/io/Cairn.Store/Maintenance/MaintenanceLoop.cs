@@ -123,6 +123,13 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private bool NeedsIndexSizeUpdate => _engine.Space.IsIndexNearlyFull
         && (_engine.Sequence - _engine.Manifest.Sequence >= 1024 || _engine.ChangeBytes > _engine.Manifest.RunBytes / 64 + (128 << 10));
 
+    /// <summary>
+    /// Whether a checkpoint would noticeably correct the usage, which includes staged writes along with the data that they overwrite, and
+    /// index records that have been deleted.
+    /// </summary>
+    private bool MayOverstateUsage =>
+        _engine.Staging.Bytes > _engine.Space.TotalBytes / 256 || (_engine.Space.IsIndexLarge && _engine.ChangeBytes > 0);
+
     private bool NeedsCheckpoint =>
         IsWalOverLimit || _engine.ChangeBytes > _engine.MaxChangeBytes || _engine.Segments.NeedsCheckpoint || NeedsIndexSizeUpdate;
 
@@ -168,6 +175,11 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         TimeSpan wait = _engine.Options.IdleTimeout;
         while (!WaitForWakeup(wait))
         {
+            if (written == _commits.DurableSequence && AreWorkersIdle)
+            {
+                CorrectUsage();
+            }
+
             bool isIdle = !TestAndClearReadActivity() && written == _commits.DurableSequence;
             written = _commits.DurableSequence;
             if (isIdle)
@@ -185,6 +197,22 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
                 // poll.
                 _engine.Segments.RefreshAvailableSlots();
             }
+        }
+    }
+
+    /// <summary>Runs when writes pause. A store that only appears full gets no more writes, so nothing else would correct it.</summary>
+    private void CorrectUsage()
+    {
+        if (MayOverstateUsage)
+        {
+            Checkpoint();
+            Wake();
+        }
+
+        _compactor.OnWritesPaused();
+        if (_compactor.HasWork)
+        {
+            Wake();
         }
     }
 
