@@ -105,7 +105,7 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         return first;
     }
 
-    /// <summary>A few tombstones may hide most of the index if its records differ in size. Only a merge can tell.</summary>
+    /// <summary>A few tombstones may hide most of the index if its records differ in size. Only a merge finds out.</summary>
     private bool IsWorthMergingWhileIdle(IReadOnlyList<IndexRun> runs, long newerRecords) =>
         Volatile.Read(ref _pausedCheckpoint) == (long)engine.Manifest.Checkpoint && (engine.Space.IsIndexNearlyFull
             || runs.SelectMany(static run => run.Tables).Any(t => runs[0].Bytes <= newerRecords * t.RecordBytes * LargeIndexMergeRatio));
