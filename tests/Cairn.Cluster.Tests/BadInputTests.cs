@@ -136,6 +136,24 @@ public sealed class BadInputTests
         }
     }
 
+    /// <summary>The store has 136 MiB of usable space. Recent writes count as usage, so the first rejections come much earlier.</summary>
+    [Fact]
+    public async Task Rejected_writes_do_not_keep_a_disk_full()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1, "osd_store_size=256MiB");
+        await cluster.CreatePoolAsync("data", size: 1, pgs: 4);
+        await using CairnClient client = await cluster.ConnectAsync();
+        PoolContext pool = await client.OpenPoolAsync("data");
+        using CancellationTokenSource hang = new(Hang.Limit);
+        byte[] data = new byte[1 << 20];
+        for (int stored = 0; stored < 120;)
+        {
+            Exception? error = await Record.ExceptionAsync(() => pool.WriteAsync($"o{stored}", 0, data, cancellationToken: hang.Token));
+            Assert.True(error is null or NoSpaceException, $"after {stored} MiB: {error}");
+            stored += error is null ? 1 : 0;
+        }
+    }
+
     /// <summary>
     /// The reply is held until the write is durable. The data that was read must still be intact then, regardless of what else the OSD
     /// reads in the meantime.

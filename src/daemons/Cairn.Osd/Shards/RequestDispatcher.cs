@@ -184,7 +184,8 @@ internal sealed class RequestDispatcher(
         shard.HandleInput(host, new ClientOp(op.WithDelay((request.StartedUs / 1000) - request.ArrivedMs), token, caps));
         if (op.IsWrite && host.LastToken != before)
         {
-            space.AccountForWrite(request.Payload.Length);
+            // A full store logs a rejection instead of the data. If that counted, clients that retry would keep it full.
+            space.AccountForWrite(space.IsFull ? 0 : request.Payload.Length);
             shard.Tracer.OnSubmitted(request, host.LastToken);
         }
 

@@ -19,6 +19,8 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
 
     public bool IsLowOnSpace => _fullness != StoreFullness.Normal;
 
+    public bool IsFull => _fullness == StoreFullness.Full;
+
     /// <summary>Queries the store's fullness and notifies the PGs.</summary>
     /// <returns>Whether the fullness has changed.</returns>
     public bool RefreshFullness()
