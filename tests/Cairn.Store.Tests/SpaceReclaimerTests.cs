@@ -198,6 +198,26 @@ public sealed class SpaceReclaimerTests
     }
 
     [Fact]
+    public async Task An_idle_store_does_not_merge_its_whole_index_for_new_keys()
+    {
+        StoreOptions options = Options with { CapacityBytes = 28 << 20, MaxWalBytes = 2 << 20, IdleTimeout = TimeSpan.FromMilliseconds(1) };
+        ObjectStore.Create(_storage, TemporaryStore.Identity, options);
+        await using ObjectStore store = ObjectStore.Open(_storage, options);
+        await Submit(store, new CreateCollection());
+        await Submit(store, [.. Enumerable.Range(0, 5000).Select(static key => new SetOmap(Id, $"small {key}", new byte[1]))]);
+        await Submit(store, [.. Enumerable.Range(0, 30).Select(static key => new SetOmap(Id, $"large {key}", new byte[60_000]))]);
+        ulong oldest = 0;
+        for (int round = 0; round < 5; round++)
+        {
+            await Submit(store, [.. Enumerable.Range(0, 50).Select(key => new SetOmap(Id, $"new {round} {key}", new byte[1]))]);
+            Assert.True(SpinWait.SpinUntil(() => store.Engine.ChangeBytes == 0 && store.IsSettled, Testing.Hang.Limit));
+            oldest = round == 0 ? store.Engine.Manifest.Runs[0].Tables[0].Id : oldest;
+        }
+
+        Assert.Equal(oldest, store.Engine.Manifest.Runs[0].Tables[0].Id);
+    }
+
+    [Fact]
     public async Task An_idle_store_does_not_count_overwritten_data_twice()
     {
         StoreOptions options = Options with { CapacityBytes = 28 << 20, IdleTimeout = TimeSpan.FromMilliseconds(1) };

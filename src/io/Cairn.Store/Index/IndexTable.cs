@@ -13,6 +13,9 @@ internal sealed record IndexTable(ulong Id, int LeafPages, int RootPage, int Pag
 {
     public long Bytes => (long)Pages * BlockFrame.PageBytes;
 
+    /// <summary>An upper bound for the number of tombstones. It is not stored, so it is exact only until a restart.</summary>
+    public int Tombstones { get; init; } = Records;
+
     /// <summary>The mean size of a record. The last leaf is left out, because it may be nearly empty.</summary>
     public long RecordBytes => (LeafPages - 1L) * BlockFrame.PageBytes / Records;
 

@@ -26,6 +26,7 @@ internal sealed class IndexTableWriter : IDisposable
     private int _pages;
     private byte[] _first = [];
     private byte[] _separator = [];
+    private int _tombstones;
     private bool _isFinished;
 
     /// <param name="freeSpace">Called when the disk is full. It returns whether it has freed any space.</param>
@@ -57,6 +58,7 @@ internal sealed class IndexTableWriter : IDisposable
 
         _block.Add(key, value, isTombstone);
         _hashes.Add(BloomFilter.Hash(key));
+        _tombstones += isTombstone ? 1 : 0;
     }
 
     /// <summary>Completes the table, which must not be empty, and makes its content durable.</summary>
@@ -75,7 +77,7 @@ internal sealed class IndexTableWriter : IDisposable
         Flush();
         _file.Sync();
         _isFinished = true;
-        return new IndexTable(_id, leafPages, _level[0].Page, _pages, _hashes.Count, _first, last);
+        return new IndexTable(_id, leafPages, _level[0].Page, _pages, _hashes.Count, _first, last) { Tombstones = _tombstones };
     }
 
     public void Dispose()

@@ -20,6 +20,9 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     private const int LargeIndexMergeRatio = 4;
     private const int NearlyFullMergeRatio = 16;
 
+    /// <summary>An idle store that is nearly full rewrites up to this many bytes for each one that it may free.</summary>
+    private const int IdleMergeRatio = 256;
+
     /// <summary>Every lookup checks every run, so with more than this, writers have to wait for merges.</summary>
     private const int MaxRuns = 20;
 
@@ -96,7 +99,7 @@ internal sealed class IndexRunCompactor(EngineContext engine)
             bool isForced = i == 0 && (space.IsIndexOutOfSpace
                 || (space.IsIndexNearlyFull && runs[0].Records <= newerRecords * NearlyFullMergeRatio)
                 || (space.IsIndexLarge && runs[0].Records <= newerRecords * LargeIndexMergeRatio)
-                || (space.IsIndexLarge && IsWorthMergingWhileIdle(runs, newerRecords))
+                || (space.IsIndexLarge && IsWorthMergingWhileIdle(runs))
                 || engine.Index.TombstonesSkipped - _skippedBeforeFullMerge > Math.Max(MinSkippedTombstones, runs[0].Records));
             first = i < runs.Count - 1 && (isSimilar || isForced) ? i : first;
             (newerBytes, newerRecords) = (newerBytes + runs[i].Bytes, newerRecords + runs[i].Records);
@@ -106,9 +109,13 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     }
 
     /// <summary>A few tombstones may hide most of the index if its records differ in size. Only a merge finds out.</summary>
-    private bool IsWorthMergingWhileIdle(IReadOnlyList<IndexRun> runs, long newerRecords) =>
-        Volatile.Read(ref _pausedCheckpoint) == (long)engine.Manifest.Checkpoint && (engine.Space.IsIndexNearlyFull
-            || runs.SelectMany(static run => run.Tables).Any(t => runs[0].Bytes <= newerRecords * t.RecordBytes * LargeIndexMergeRatio));
+    private bool IsWorthMergingWhileIdle(IReadOnlyList<IndexRun> runs)
+    {
+        IEnumerable<IndexTable> tables = runs.SelectMany(static run => run.Tables);
+        return Volatile.Read(ref _pausedCheckpoint) == (long)engine.Manifest.Checkpoint && runs[0].Bytes
+            <= tables.Skip(runs[0].Tables.Count).Sum(static t => (double)t.Tombstones) * tables.Max(static t => t.RecordBytes)
+            * (engine.Space.IsIndexNearlyFull ? IdleMergeRatio : LargeIndexMergeRatio);
+    }
 
     private void Continue(Merge merge, IReadOnlyList<IndexRun> runs)
     {

@@ -12,6 +12,9 @@ namespace Cairn.Store.Maintenance;
 /// </summary>
 internal sealed class MaintenanceLoop : IAsyncDisposable
 {
+    /// <summary>With up to this many commits in an idle period, writes to a store that may be full count as paused.</summary>
+    private const ulong MaxCommitsWhileFull = 256;
+
     private readonly EngineContext _engine;
     private readonly CommitQueue _commits;
     private readonly Destager _destager;
@@ -175,7 +178,9 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         TimeSpan wait = _engine.Options.IdleTimeout;
         while (!WaitForWakeup(wait))
         {
-            if (written == _commits.DurableSequence && AreWorkersIdle)
+            // Clients keep retrying at a full OSD, which logs each rejection.
+            ulong maxCommits = _engine.Space.UsedBytes > _engine.Space.TotalBytes / 10 * 7 ? MaxCommitsWhileFull : 0;
+            if (_commits.DurableSequence - written <= maxCommits && AreWorkersIdle)
             {
                 CorrectUsage();
             }
