@@ -24,7 +24,9 @@ internal static class VolumeOpenHandler
     public static string Open(CatalogEditor editor, VolumeCommand command)
     {
         VolumeOpen open = command.Open;
-        CatalogVolume volume = editor.Find(command.Volumes[0], open.Writable ? VolumeAccess.Use : VolumeAccess.Read, "open this volume");
+        CatalogVolume volume = editor.Find(
+            command.Volumes[0], open.Writable ? VolumeAccess.Use : VolumeAccess.Read, "open this volume",
+            orIfPublished: command.Snapshot.Length == 0);
         ulong snapshot = command.Snapshot.Length > 0 ? editor.FindSnapshot(volume, command.Snapshot) : 0;
         VolumeHandle handle = new()
         {

@@ -35,7 +35,8 @@ internal static class ServeCommand
 
         // Listen before contacting the cluster, so that clients can connect immediately and wait.
         (List<Socket> listening, IReadOnlyList<string> paths) = await ListenAsync(options, stopping);
-        string endpointId = ListenerSocketFactory.GetEndpointId(listening);
+        // A server in a container has no machine ID, and its host name may not be unique.
+        string endpointId = ListenerSocketFactory.GetEndpointId(listening) + (listening.Count == 0 ? $"{options.Config.Entity}" : "");
         try
         {
             listening.ForEach(socket => options.Tls.ValidateListener(socket.LocalEndPoint!));
@@ -47,7 +48,7 @@ internal static class ServeCommand
             TaskCompletionSource<IDeviceVolumeProvider> connected = new(TaskCreationOptions.RunContinuationsAsynchronously);
             // Start this before connecting, so that devices can be detached while the cluster is down. Their users may be waiting for that.
             await using AttachServer? attachServer = options.AllowsAttach
-                ? await AttachServer.StartAsync(connected.Task, budget, writers, time, logger, stopping)
+                ? await AttachServer.StartAsync(options.Driver, connected.Task, budget, writers, time, logger, stopping)
                 : null;
             if (attachServer is not null)
             {
