@@ -256,7 +256,6 @@ internal static class EntryApplier
         }
 
         TrashHandler.StartPurgingExpired(draft);
-        VolumeSnapshotHandler.RemoveReleased(draft);
         VolumeTrashHandler.StartPurgingExpired(draft);
         JoinTokenHandler.RemoveExpired(draft);
     }

@@ -63,8 +63,7 @@ internal static class VolumeJobHandler
     public static string Finish(CatalogEditor editor, VolumeCommand command)
     {
         VolumeFinishJob finish = command.FinishJob;
-        CatalogVolume volume =
-            editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume", orIfPublished: finish.Kind == VolumeJobKind.Flatten);
+        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
         VolumeRefusedException.ThrowIf(
             editor.GetInvalidationReason(volume, 0, finish.OpenedVersion, command.Client.Host), ErrorCode.VolumeInvalidated);
 
@@ -174,9 +173,7 @@ internal static class VolumeJobHandler
 
     private static CatalogVolume TakeOver(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, string verb)
     {
-        string action = $"{verb} volume '{editor.GetPath(volume)}'";
-        editor.RequireUnpublished(volume, command.Force, action);
-        editor.RequireClosed(volume, static h => h.Snapshot == 0, command.Force, action);
+        editor.RequireClosed(volume, static h => h.Snapshot == 0, command.Force, $"{verb} volume '{editor.GetPath(volume)}'");
         return editor.Invalidate(volume);
     }
 

@@ -30,18 +30,6 @@ internal static class VolumeLockHandler
                 editor.RequireConsistent(volume!);
             }
 
-            // The caller's access was checked before the command entered the log, and the volume may have been unpublished since.
-            if (editor.IsVolumeHost && editor.FindPublication(volume!) is not { ReadOnly: false })
-            {
-                editor.Require(VolumeAccess.Use, key.Pool, key.Id, "write to this volume");
-            }
-
-            VolumeRefusedException.ThrowIf(
-                editor.GetPublications(volume!).Any() && editor.FindPublication(volume!) is null && !command.PreservesContent
-                    ? $"cannot write to volume '{editor.GetPath(volume!)}': {editor.DescribePublications(volume!)}"
-                    : null,
-                ErrorCode.VolumeInUse);
-
             if ((command.PreservesContent || volume!.Record.StrictLock) && !editor.GetLock(volume!).Writers.IsEmpty)
             {
                 // The owner of a strict lock may be silent for as long as it could without the recovery.
@@ -91,22 +79,10 @@ internal static class VolumeLockHandler
         return $"broke the lock on volume '{path}'";
     }
 
-    /// <summary>Fences writers and drops handles, and makes the caller wait for their leases.</summary>
-    public static void Evict(
-        CatalogEditor editor, CatalogVolume volume, Func<VolumeHandle, bool> handles, Func<NamespaceWriter, bool> writers)
-    {
-        NamespaceState state = editor.GetLock(volume);
-        editor.Reply.Evicted = (uint)editor.GetUsers(volume).Count(handles);
-        editor.CountBrokenLock(volume);
-        editor.FenceWriters(volume, writers);
-        editor.FenceReaders(volume);
-        DropFencedHandles(editor, volume, state, handles);
-    }
-
     private static string FenceHost(CatalogEditor editor, CatalogVolume volume, string host)
     {
         editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "fence a host");
-        string path = editor.GetPath(volume);
+        (string path, NamespaceState state) = (editor.GetPath(volume), editor.GetLock(volume));
         bool IsOnHost(VolumeHandle handle) =>
             (handle.Snapshot == 0 || handle.OwnsSnapshot) && (handle.Client.Host == host || handle.Entity == host);
 
@@ -120,13 +96,17 @@ internal static class VolumeLockHandler
                 + $"{CatalogView.FormatUsers(bystanders)}; close and reopen it there first",
             ErrorCode.LimitExceeded);
 
+        editor.Reply.Evicted = (uint)editor.GetUsers(volume).Count(IsOnHost);
+        editor.CountBrokenLock(volume);
+        editor.FenceWriters(volume, w => w.Host == host || w.Entity == host);
+        editor.FenceReaders(volume);
         volume = editor.Update(volume, record =>
         {
             record.ValidFrom = validFrom;
             record.Fences.Clear();
             record.Fences.AddRange([.. others.TakeLast(MaxFences - 1), new HostFence { Host = host, Version = record.Version }]);
         });
-        Evict(editor, volume, IsOnHost, w => w.Host == host || w.Entity == host);
+        DropFencedHandles(editor, volume, state, IsOnHost);
         return $"fenced {host} from volume '{path}' ({editor.Reply.Evicted} open handle(s))";
     }
 

@@ -24,9 +24,7 @@ internal static class VolumeOpenHandler
     public static string Open(CatalogEditor editor, VolumeCommand command)
     {
         VolumeOpen open = command.Open;
-        CatalogVolume volume = editor.Find(
-            command.Volumes[0], open.Writable ? VolumeAccess.Use : VolumeAccess.Read, "open this volume",
-            orIfPublished: command.Snapshot.Length == 0);
+        CatalogVolume volume = editor.Find(command.Volumes[0], open.Writable ? VolumeAccess.Use : VolumeAccess.Read, "open this volume");
         ulong snapshot = command.Snapshot.Length > 0 ? editor.FindSnapshot(volume, command.Snapshot) : 0;
         VolumeHandle handle = new()
         {

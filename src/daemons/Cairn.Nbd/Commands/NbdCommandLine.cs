@@ -80,14 +80,13 @@ internal static class NbdCommandLine
         Description = "Print the listening addresses as JSON when the server is ready. Fatal errors are also printed as JSON.",
     };
 
-    /// <param name="driver">See <see cref="NbdOptions.Driver"/>.</param>
-    public static RootCommand Build(INbdDriver? driver = null)
+    public static RootCommand Build()
     {
         RootCommand root = new("Export Cairn volumes as block devices over the NBD protocol.")
         {
             Volumes, Conf, Id, Sockets, Addresses, Attach, ReadOnly, Shared, Tls, AllowAllLocalUsers, Set, Json,
         };
-        root.SetAction(async (parsed, stopping) =>
+        root.SetAction(static async (parsed, stopping) =>
         {
             try
             {
@@ -100,7 +99,6 @@ internal static class NbdCommandLine
                     Sockets = [.. (parsed.GetValue(Sockets) ?? []).Select(KernelPath.ResolveParents)],
                     Addresses = [.. (parsed.GetValue(Addresses) ?? []).Select(HostPort.Parse)],
                     AllowsAttach = parsed.GetValue(Attach),
-                    Driver = driver ?? new KernelNbdDriver(),
                     IsReadOnly = parsed.GetValue(ReadOnly),
                     IsShared = parsed.GetValue(Shared),
                     Tls = new TlsPolicy(parsed.GetValue(Tls), parsed.GetValue(AllowAllLocalUsers)),
