@@ -129,17 +129,23 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
     [Fact]
     public async Task After_a_prefetch_an_operation_reads_no_index()
     {
-        await using ObjectStore store = ObjectStore.Open(stores.Large.Copy(), Options);
+        (FaultStorage storage, AsyncLocal<bool> isClient, int reads) = (stores.Large.Copy(), new(), 0);
+        await using ObjectStore store = ObjectStore.Open(storage, Options);
         StoreTransaction write = new StoreTransaction().Add(new WriteData(GetId(7), 10, new byte[10]));
         await Assert.IsType<Task>(store.Prefetch(Pg, write), exactMatch: false);
         await Assert.IsType<Task>(store.Prefetch(Pg, GetId(70_000), [new Objects.Operations.ReadOp(0, 100)]), exactMatch: false);
-        long reads = store.Engine.IndexReader.Reads;
 
+        // The store's background threads also read the index, at any time.
+        isClient.Value = true;
+        storage.Fault = (call, name) =>
+            Interlocked.Add(ref reads, isClient.Value && call == DiskCall.Read && name.EndsWith(".run", StringComparison.Ordinal) ? 1 : 0);
         await store.SubmitAsync(Pg, write, CancellationToken.None);
         (await store.ReadAsync(Pg, GetId(70_000), 0, 100, CancellationToken.None))!.Dispose();
 
-        Assert.Equal(reads, store.Engine.IndexReader.Reads);
+        Assert.Equal(0, reads);
         Assert.True(store.NeedsPrefetching);
+        (await store.ReadAsync(Pg, GetId(30_000), 0, 100, CancellationToken.None))!.Dispose();
+        Assert.NotEqual(0, reads);
     }
 
     private static ObjectId GetId(int number) => new(1, "volume", $"object {number}");
