@@ -3,7 +3,7 @@
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 BIN=$ROOT/artifacts/bin
 # The names of the links to the multi-call executable.
-DAEMONS=(cairn-mon cairn-osd cairn-nbd)
+DAEMONS=(cairn-mon cairn-osd cairn-nbd cairn-csi)
 
 export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_SKIP_FIRST_TIME_EXPERIENCE=1
 # MSBuild nodes that outlive a script keep its output pipe open, and CI waiting.
@@ -64,6 +64,21 @@ need_postgresql() {
     echo 'create_main_cluster = false' | "${sudo[@]}" install -D -m 0644 /dev/stdin "$setting"
     install_packages postgresql
     "${sudo[@]}" rm "$setting"
+}
+
+# Debian's cloud kernel is small and includes the NBD driver, which this host's kernel may lack.
+need_guest_kernel() {
+    local kernel=$ROOT/artifacts/guest-kernel package
+    [ ! -e "$kernel/boot" ] || return 0
+    mkdir -p "$kernel"
+    package=$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/.*Depends: //p' | head -1)
+    (cd "$kernel" && apt-get download -qq "$package" 2>/dev/null && dpkg-deb -x ./*.deb . && rm ./*.deb) || fail "cannot download $package"
+}
+
+need_grpc_python() {
+    /usr/bin/python3 -c 'import grpc, google.protobuf' 2>/dev/null && command -v protoc >/dev/null &&
+        [ -e /usr/include/google/protobuf/wrappers.proto ] ||
+        install_packages python3-grpcio python3-protobuf protobuf-compiler libprotobuf-dev
 }
 
 # Linking a native executable requires gcc (or clang), the C library's development files and objcopy.

@@ -27,8 +27,9 @@ internal static class ProjectDependencies
         ["Cairn.Volumes"] = ["Cairn.Client"],
         ["Cairn.Nbd"] = ["Cairn.Volumes", "Cairn.Daemons"],
         ["Cairn.Admin"] = ["Cairn.Client", "Cairn.Volumes", "Cairn.Hosting", "Cairn.Monitor.State"],
+        ["Cairn.Csi"] = ["Cairn.Admin", "Cairn.Daemons"],
         ["Cairn.Cli"] = ["Cairn.Admin"],
-        ["Cairn.App"] = ["Cairn.Cli", "Cairn.Monitor", "Cairn.Nbd", "Cairn.Osd"],
+        ["Cairn.App"] = ["Cairn.Cli", "Cairn.Csi", "Cairn.Monitor", "Cairn.Nbd", "Cairn.Osd"],
     };
 
     /// <summary>The pure projects: all of <c>src/core</c>.</summary>

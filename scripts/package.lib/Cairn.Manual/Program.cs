@@ -10,6 +10,7 @@ Write("cairn.1", CommandPage.Generate(
 WriteDaemonPage("cairn-mon", Cairn.Monitor.Hosting.MonitorCommandLine.Build());
 WriteDaemonPage("cairn-osd", Cairn.Osd.Commands.OsdCommandLine.Build());
 WriteDaemonPage("cairn-nbd", Cairn.Nbd.Commands.NbdCommandLine.Build());
+WriteDaemonPage("cairn-csi", Cairn.Csi.CsiCommandLine.Build());
 Write("cairn.conf.5", OtherPages.GenerateConfigPage(version));
 foreach (string script in args[1..])
 {

@@ -3,6 +3,7 @@ using System.CommandLine.Invocation;
 using Cairn;
 using Cairn.App;
 using Cairn.Cli.Shell;
+using Cairn.Csi;
 using Cairn.Hosting;
 using Cairn.Hosting.Certificates;
 using Cairn.Linux;
@@ -28,6 +29,8 @@ switch (CurrentProcess.Name)
         return await RunDaemonAsync(MonitorCommandLine.Build());
     case "cairn-nbd":
         return await RunDaemonAsync(NbdCommandLine.Build(), NbdCommandLine.ShutdownTimeout);
+    case "cairn-csi":
+        return await RunDaemonAsync(CsiCommandLine.Build(), TimeSpan.FromSeconds(5));
     default:
         return await CommandLine.RunAsync(args, StandardOutput.OpenText(), Console.Error);
 }

@@ -34,6 +34,9 @@ public sealed class CairnAdmin : IAsyncDisposable
 
     private CairnAdmin(MonitorConnection connection) => _connection = connection;
 
+    /// <summary>The ID of the cluster, according to the configuration.</summary>
+    public Guid Fsid => _connection.Config.Fsid;
+
     /// <summary>Status, health, usage, the cluster log and crash reports.</summary>
     public ClusterAdmin Cluster => new(_connection);
 

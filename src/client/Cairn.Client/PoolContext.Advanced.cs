@@ -62,7 +62,15 @@ public sealed partial class PoolContext
     /// One bit for each name. By then, every PG has completed or will reject all operations that the client's map forbids.
     /// </returns>
     public Task<BitArray> FindObjectsAsync(IReadOnlyList<string> names, CancellationToken cancellationToken = default) =>
-        Scanner.FindObjectsAsync(names, cancellationToken);
+        Scanner.FindObjectsAsync(names, Timeout.InfiniteTimeSpan, cancellationToken);
+
+    /// <summary>Determines which of these objects may exist, without waiting indefinitely for PGs that are down.</summary>
+    /// <param name="names">The object names.</param>
+    /// <param name="timeout">How long to wait for the PGs. The objects of those that have not replied are reported as existing.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>One bit for each name.</returns>
+    public Task<BitArray> FindObjectsAsync(IReadOnlyList<string> names, TimeSpan timeout, CancellationToken cancellationToken = default) =>
+        Scanner.FindObjectsAsync(names, timeout, cancellationToken);
 
     /// <summary>Returns the allocated parts of a range of an object, with 4 KiB granularity. The rest reads as zeros.</summary>
     /// <param name="name">The object name.</param>

@@ -82,7 +82,10 @@ public sealed class VolumeAttacher(string? controlSocket = null)
 
     private static VolumeAttachment ToAttachment(AttachedVolume attached) => new(
         attached.Volume, attached.Path, attached.Device, (long)attached.Size, attached.ReadOnly, attached.Shared, attached.Problem,
-        ErrorCodes.FromNumber(attached.ErrorNumber)?.GetName());
+        ErrorCodes.FromNumber(attached.ErrorNumber)?.GetName())
+    {
+        Id = attached.Id,
+    };
 
     /// <returns>False if systemd is not running or the unit cannot be started.</returns>
     private static async Task<bool> TryStartServiceAsync(CancellationToken cancellationToken)
@@ -151,4 +154,8 @@ public sealed record VolumeAttachOptions
 /// <param name="Problem">What the device is waiting for or why it is failing, or an empty string.</param>
 /// <param name="ProblemCode">The error code of the problem, or null.</param>
 public sealed record VolumeAttachment(
-    string Volume, string Path, string Device, long Size, bool IsReadOnly, bool IsShared, string Problem, string? ProblemCode);
+    string Volume, string Path, string Device, long Size, bool IsReadOnly, bool IsShared, string Problem, string? ProblemCode)
+{
+    /// <summary>See <see cref="VolumeInfo.Id"/>.</summary>
+    public string Id { get; init; } = "";
+}

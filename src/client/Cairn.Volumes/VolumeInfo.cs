@@ -58,6 +58,12 @@ public sealed record VolumeInfo
     /// <summary>The processes that have the volume or one of its snapshots open. Not set in <see cref="Volume.Info"/>.</summary>
     public IReadOnlyList<VolumeUser> Users { get; init; } = [];
 
+    /// <summary>The hosts that the volume is published to. Not set in <see cref="Volume.Info"/>.</summary>
+    public IReadOnlyList<VolumePublication> Publications { get; init; } = [];
+
+    /// <summary>See <see cref="VolumeProvisioning.SetFormattingAsync"/>.</summary>
+    public bool IsFormatting { get; init; }
+
     /// <summary>Why a client's I/O on the volume is blocked, or an empty string. Not set in <see cref="Volume.Info"/>.</summary>
     public string WaitReason { get; init; } = "";
 
@@ -66,10 +72,11 @@ public sealed record VolumeInfo
 
     private object Scalars => (
         Id, Name, Pool, PoolId, Size, ObjectSize, Created, Limits, HasStrictLock, Operation, Snapshot, SnapshotId, IsClone, Origin, Damage,
-        WaitReason, DataEnd);
+        WaitReason, DataEnd, IsFormatting);
 
     /// <summary>Compares all properties, and the labels and users by their contents.</summary>
     public bool Equals(VolumeInfo? other) => other is not null && Scalars.Equals(other.Scalars) && Users.SequenceEqual(other.Users)
+        && Publications.SequenceEqual(other.Publications)
         && Labels.Count == other.Labels.Count && Labels.All(l => other.Labels.GetValueOrDefault(l.Key) == l.Value);
 
     /// <inheritdoc/>
@@ -101,6 +108,7 @@ public sealed record VolumeInfo
             SnapshotId = (long)snapshot,
             IsClone = record.Parent is not null,
             Damage = record.Damage,
+            IsFormatting = record.Formatting,
         };
     }
 
@@ -112,6 +120,7 @@ public sealed record VolumeInfo
             Origin = volume.Origin,
             Damage = volume.Damage,
             WaitReason = volume.WaitReason,
+            Publications = [.. volume.Publications.Select(static p => new VolumePublication(p.Entity, p.ReadOnly, p.Shared))],
             Users =
             [
                 .. volume.Handles.Select(h => new VolumeUser(
@@ -179,6 +188,28 @@ public sealed record VolumeSettings
 
     /// <summary>The labels to set, up to 32 for a volume. An empty value removes a label.</summary>
     public IReadOnlyDictionary<string, string>? Labels { get; init; }
+
+    internal VolumeUpdate ToWire()
+    {
+        VolumeUpdate update = new();
+        update.Labels.AddRange(Labels?.Select(static l => new Maps.Wire.Option { Name = l.Key, Value = l.Value }) ?? []);
+        if (OperationsPerSecond is { } operations)
+        {
+            update.OperationsPerSecond = (ulong)operations;
+        }
+
+        if (BytesPerSecond is { } bytes)
+        {
+            update.BytesPerSecond = (ulong)bytes;
+        }
+
+        if (HasStrictLock is { } isStrict)
+        {
+            update.StrictLock = isStrict;
+        }
+
+        return update;
+    }
 }
 
 /// <summary>A range of a volume that either contains data or is a hole, which reads as zeros and uses no space.</summary>

@@ -21,6 +21,7 @@ public sealed class VolumePool
         Snapshots = new VolumeSnapshots(this);
         Clones = new VolumeClones(this);
         Trash = new VolumeTrash(this);
+        Provisioning = new VolumeProvisioning(this);
         Transfer = new VolumeTransfer(this);
     }
 
@@ -35,6 +36,9 @@ public sealed class VolumePool
 
     /// <summary>Manages removed volumes.</summary>
     public VolumeTrash Trash { get; }
+
+    /// <summary>Manages volumes for a container orchestrator, and publishes them to its hosts.</summary>
+    public VolumeProvisioning Provisioning { get; }
 
     /// <summary>Exports and imports volumes.</summary>
     public VolumeTransfer Transfer { get; }
@@ -61,7 +65,7 @@ public sealed class VolumePool
     /// <summary>Lists the volumes that the client may read, in no particular order.</summary>
     public async IAsyncEnumerable<VolumeInfo> ListAsync([EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
-        await foreach (VolumeDescription volume in ListAsync(trash: false, cancellationToken).NoContext())
+        await foreach (VolumeDescription volume in ListAsync(new VolumeList(), cancellationToken).NoContext())
         {
             yield return VolumeInfo.From(Context, volume);
         }
@@ -99,27 +103,8 @@ public sealed class VolumePool
 
     /// <summary>Changes a volume's limits, lock mode or labels. The process that serves the volume applies them within seconds.</summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public Task<VolumeInfo> UpdateAsync(VolumeReference volume, VolumeSettings settings, CancellationToken cancellationToken = default)
-    {
-        VolumeUpdate update = new();
-        update.Labels.AddRange(settings.Labels?.Select(static l => new Maps.Wire.Option { Name = l.Key, Value = l.Value }) ?? []);
-        if (settings.OperationsPerSecond is { } operations)
-        {
-            update.OperationsPerSecond = (ulong)operations;
-        }
-
-        if (settings.BytesPerSecond is { } bytes)
-        {
-            update.BytesPerSecond = (ulong)bytes;
-        }
-
-        if (settings.HasStrictLock is { } isStrict)
-        {
-            update.StrictLock = isStrict;
-        }
-
-        return ChangeAsync(volume, new() { Update = update }, cancellationToken);
-    }
+    public Task<VolumeInfo> UpdateAsync(VolumeReference volume, VolumeSettings settings, CancellationToken cancellationToken = default) =>
+        ChangeAsync(volume, new() { Update = settings.ToWire() }, cancellationToken);
 
     /// <summary>
     /// Resizes a volume. This client's open handles can use the added space immediately. Other clients see it within a few seconds, or
@@ -246,12 +231,13 @@ public sealed class VolumePool
     internal static VolumeDescription GetDescription(VolumeReply reply) =>
         reply.Volumes.FirstOrDefault() ?? throw new VolumeNotFoundException("the command succeeded, but the volume has since been removed");
 
-    internal async IAsyncEnumerable<VolumeDescription> ListAsync(bool trash, [EnumeratorCancellation] CancellationToken cancellationToken)
+    internal async IAsyncEnumerable<VolumeDescription> ListAsync(
+        VolumeList filter, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         VolumeReply page = new();
         do
         {
-            VolumeCommand list = new() { List = new VolumeList { AfterId = page.NextId, Trash = trash } };
+            VolumeCommand list = new() { List = new VolumeList(filter) { AfterId = page.NextId } };
             page = await SendAsync(default, list, cancellationToken).NoContext();
             foreach (VolumeDescription volume in page.Volumes)
             {
@@ -259,6 +245,23 @@ public sealed class VolumePool
             }
         }
         while (page.NextId.Length > 0);
+    }
+
+    /// <summary>Waits until every PG that replies in time enforces the result of a command.</summary>
+    internal async Task WaitForFenceAsync(VolumeReply reply, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            try
+            {
+                await ObjectNames.GetContext(Context, reply.Id).FindObjectsAsync([], timeout, cancellationToken).NoContext();
+                return;
+            }
+            catch (FencedException)
+            {
+                // A later change has fenced the query itself.
+            }
+        }
     }
 
     /// <summary>Whether there may be data beyond the end, which would reappear if the volume grew.</summary>
@@ -286,17 +289,7 @@ public sealed class VolumePool
     private async Task<VolumeReply> SendFenceAsync(VolumeReference volume, VolumeCommand command, CancellationToken cancellationToken)
     {
         VolumeReply reply = await SendAsync(volume, command, cancellationToken).NoContext();
-        while (true)
-        {
-            try
-            {
-                await ObjectNames.GetContext(Context, reply.Id).FindObjectsAsync([], cancellationToken).NoContext();
-                return reply;
-            }
-            catch (FencedException)
-            {
-                // A later change has fenced the query itself.
-            }
-        }
+        await WaitForFenceAsync(reply, Timeout.InfiniteTimeSpan, cancellationToken).NoContext();
+        return reply;
     }
 }

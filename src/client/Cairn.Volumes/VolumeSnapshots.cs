@@ -77,6 +77,13 @@ public sealed partial class VolumeSnapshots
         return [.. found.Snapshots.Select(s => ToSnapshot(_pool, found, s))];
     }
 
+    /// <summary>Lists the named snapshots of all volumes in the pool. The monitors look at every volume for this.</summary>
+    /// <param name="name">The name to look for, or an empty string for any.</param>
+    /// <param name="cancellationToken">A token that cancels the operation.</param>
+    public IAsyncEnumerable<VolumeSnapshot> ListNamedAsync(string name = "", CancellationToken cancellationToken = default) =>
+        _pool.ListAsync(new VolumeList { SnapshotName = name }, cancellationToken)
+            .SelectMany(volume => volume.Snapshots.Select(s => ToSnapshot(_pool, volume, s)));
+
     /// <summary>Finds a snapshot of a volume.</summary>
     /// <exception cref="VolumeNotFoundException">The volume or the snapshot does not exist.</exception>
     public async Task<VolumeSnapshot> GetAsync(VolumeReference volume, string snapshot, CancellationToken cancellationToken = default)
@@ -190,7 +197,7 @@ public sealed partial class VolumeSnapshots
 
     /// <summary>Creates a temporary snapshot that is consistent across all writers.</summary>
     /// <returns>The handle that owns it.</returns>
-    private static async Task<OpenHandle> CreateTemporaryAsync(
+    internal static async Task<OpenHandle> CreateTemporaryAsync(
         IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes, VolumeSnapshotCreate create, CancellationToken cancellationToken)
     {
         CatalogClient catalog = volumes[0].Pool.Catalog;

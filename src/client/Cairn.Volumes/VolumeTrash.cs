@@ -6,7 +6,11 @@ namespace Cairn.Volumes;
 /// <param name="Volume">The volume's metadata at the time of removal. Once it is being deleted, only its name and ID are known.</param>
 /// <param name="Removed">The time of removal, by the monitors' clock.</param>
 /// <param name="IsBeingDeleted">Whether its data is being deleted, in which case it can no longer be restored.</param>
-public sealed record TrashedVolume(VolumeInfo Volume, DateTimeOffset Removed, bool IsBeingDeleted);
+public sealed record TrashedVolume(VolumeInfo Volume, DateTimeOffset Removed, bool IsBeingDeleted)
+{
+    /// <summary>Whether it stays in the trash until its snapshots are gone. See <see cref="VolumeProvisioning.RemoveAsync"/>.</summary>
+    public bool IsKeptForSnapshots { get; init; }
+}
 
 /// <summary>Retains the removed volumes of a pool for a time, so that they can be restored. It is thread-safe.</summary>
 public sealed class VolumeTrash
@@ -22,12 +26,15 @@ public sealed class VolumeTrash
     public async Task<IReadOnlyList<TrashedVolume>> ListAsync(CancellationToken cancellationToken = default)
     {
         List<TrashedVolume> all = [];
-        await foreach (VolumeDescription volume in _pool.ListAsync(trash: true, cancellationToken).NoContext())
+        await foreach (VolumeDescription volume in _pool.ListAsync(new VolumeList { Trash = true }, cancellationToken).NoContext())
         {
             all.Add(new TrashedVolume(
                 VolumeInfo.From(_pool.Context, volume),
                 DateTimeOffset.FromUnixTimeMilliseconds(volume.Record.Trash.RemovedUnixMs),
-                volume.Purging));
+                volume.Purging)
+            {
+                IsKeptForSnapshots = volume.Record.IsKeptForSnapshots,
+            });
         }
 
         return all;

@@ -28,6 +28,9 @@ public static class FeatureLevel
     /// <summary>The monitors run long operations, log every change of an OSD's state, and enforce roles.</summary>
     public const uint Administration = 10;
 
+    /// <summary>Volumes can be published to hosts.</summary>
+    public const uint Publications = 11;
+
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = Administration;
+    public const uint Latest = Publications;
 }

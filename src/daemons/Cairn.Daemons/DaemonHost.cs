@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text;
 using Cairn.Configuration;
 using Cairn.Hosting.Listening;
 using Cairn.Messaging.ControlPlane;
@@ -55,8 +56,11 @@ public static class DaemonHost
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
         builder.WebHost.UseKestrelCore();
-        builder.WebHost.ConfigureKestrel(
-            kestrel => kestrel.ListenUnixSocket(socketPath, static listen => listen.Protocols = HttpProtocols.Http2));
+        builder.WebHost.ConfigureKestrel(kestrel =>
+        {
+            kestrel.RequestHeaderEncodingSelector = static name => name == ":authority" ? LocalhostEncoding.Instance : null;
+            kestrel.ListenUnixSocket(socketPath, static listen => listen.Protocols = HttpProtocols.Http2);
+        });
         AddLogging(builder.Logging, time);
         builder.Services.AddRouting();
         builder.Services.AddGrpc();
@@ -99,6 +103,31 @@ public static class DaemonHost
         logging.AddSystemdConsole(static options => options.TimestampFormat = "yyyy-MM-ddTHH:mm:ss.fff ");
         // stdout is reserved for output that the user requested.
         logging.Services.Configure<ConsoleLoggerOptions>(static options => options.LogToStandardErrorThreshold = LogLevel.Trace);
+    }
+
+    /// <summary>Decodes anything as "localhost". The kubelet sends the socket's path as the host name, which Kestrel rejects.</summary>
+    private sealed class LocalhostEncoding : Encoding
+    {
+        private const string Host = "localhost";
+
+        public static LocalhostEncoding Instance { get; } = new();
+
+        public override int GetCharCount(byte[] bytes, int index, int count) => Host.Length;
+
+        public override int GetMaxCharCount(int byteCount) => Host.Length;
+
+        public override int GetChars(byte[] bytes, int byteIndex, int byteCount, char[] chars, int charIndex)
+        {
+            Host.CopyTo(chars.AsSpan(charIndex));
+            return Host.Length;
+        }
+
+        public override int GetByteCount(char[] chars, int index, int count) => throw new NotSupportedException();
+
+        public override int GetMaxByteCount(int charCount) => throw new NotSupportedException();
+
+        public override int GetBytes(char[] chars, int charIndex, int charCount, byte[] bytes, int byteIndex) =>
+            throw new NotSupportedException();
     }
 
     /// <summary>Serves each method under <see cref="ActAs.PathPrefix"/> too. It runs before routing.</summary>

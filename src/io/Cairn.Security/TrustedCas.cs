@@ -87,7 +87,7 @@ public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> Al
         return CreateNonEmpty(version, [.. all]);
     }
 
-    internal string ToPem() => string.Concat(All.Select(static c => c.ExportCertificatePem() + "\n"))
+    public string ToPem() => string.Concat(All.Select(static c => c.ExportCertificatePem() + "\n"))
         + (Version == 0 ? "" : string.Create(CultureInfo.InvariantCulture, $"{VersionLine}{Version}\n"));
 
     private static TrustedCas CreateNonEmpty(uint version, X509Certificate2[] all) =>

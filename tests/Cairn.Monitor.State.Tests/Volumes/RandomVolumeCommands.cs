@@ -1,4 +1,5 @@
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Tests.Volumes;
@@ -15,7 +16,7 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
         int process = random.Next(1, 4);
         Caller by = new((ulong)process, $"host{process}");
         VolumeUpdate label = new() { StrictLock = force, Labels = { new Maps.Wire.Option { Name = snapshot, Value = force ? "x" : "" } } };
-        _ = random.Next(24) switch
+        _ = random.Next(world.World.State.ActiveFeatureLevel >= FeatureGates.Publications ? 32 : 24) switch
         {
             0 or 1 => world.Create(path, by),
             2 or 3 => world.Clone(Pick(Paths), snapshot, path, by),
@@ -32,8 +33,29 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
             17 => world.Run(path, new() { BreakLock = new VolumeBreakLock { Host = force ? "host1" : "" } }, by),
             18 => world.Run(path, force ? new() { SnapshotCreate = new() } : new() { MarkDiffBase = new(), Snapshot = snapshot }, by),
             19 => AdvanceTime(),
+            24 => world.Run(path, new() { RemoveDeferred = new() { RetentionMs = 0 }, Force = force }, by),
+            25 => world.Run(path, new() { SnapshotRemoveDeferred = new() { Snapshots = { snapshot } } }, by),
+            26 or 27 => CloneLiveVolume(Pick(Paths), path, by),
+            >= 28 => ChangePublication(path, $"node{process}", isPublished: random.Next(2) == 0, isShared: force),
             _ => UseHandle(),
         };
+    }
+
+    private object CloneLiveVolume(string parent, string path, Caller by)
+    {
+        VolumeCommand snapshot = new() { SnapshotCreate = new() };
+        world.Run(parent, snapshot, by);
+        VolumeProvision provision = new() { Create = new() };
+        return world.Run(path, new() { Volumes = { CatalogWorld.GetTarget(parent) }, Handle = snapshot.Handle, Provision = provision }, by);
+    }
+
+    private object ChangePublication(string path, string host, bool isPublished, bool isShared)
+    {
+        string entity = world.AddClient(host, "profile volume-host").Entity;
+        ulong version = world.Run(path, new() { Describe = new() }).Volume?.Volumes[0].Record.Version ?? 0;
+        return world.Run(path, isPublished
+            ? new() { Publish = new() { Entity = entity, Shared = isShared, Version = version } }
+            : new() { Unpublish = new() { Entity = entity, Version = version } });
     }
 
     private object AdvanceTime()

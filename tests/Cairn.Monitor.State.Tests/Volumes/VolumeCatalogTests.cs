@@ -546,6 +546,7 @@ public sealed class VolumeCatalogTests
             Assert.Equal(_world.Catalog.Children.Keys, follower.Volumes.Children.Keys);
             Assert.Equal(_world.Catalog.Sessions.Keys, follower.Volumes.Sessions.Keys);
             Assert.Equal(_world.Catalog.HandleCounts, follower.Volumes.HandleCounts);
+            Assert.Equal(_world.Catalog.Released, follower.Volumes.Released);
             _world.World.Log.Clear();
             commands.Step();
             follower = _world.World.Log.Aggregate(follower, static (state, entry) => state.Apply(LogEntry.Parser.ParseFrom(

@@ -1,10 +1,14 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using Cairn.Admin.Connection;
 using Cairn.Common;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
 using ListCertificatesReply = Cairn.Messaging.Wire.ListCertificatesReply;
+using Token = Cairn.Messaging.Wire.Token;
 
 namespace Cairn.Admin.Auth;
 
@@ -66,6 +70,38 @@ public sealed class AuthAdmin
     public Task<IssuedCertificate> IssueAsync(CertificateRequest request, IssueOptions options, CancellationToken cancellationToken =
         default) =>
         new CertificateIssuance(_monitors, request, options).RunAsync(cancellationToken);
+
+    /// <summary>
+    /// Adds a client that can use only the volumes that are published to it, unless it exists, and certifies its key. Its earlier
+    /// certificates are revoked. This needs no more than <c>profile volume-host-issuer</c>.
+    /// </summary>
+    /// <returns>The certificate and the trusted CAs as PEM, for <see cref="SaveIdentity"/> on the host that has the private key.</returns>
+    public async Task<string> IssueVolumeHostAsync(string client, PublicKey key, CancellationToken cancellationToken = default)
+    {
+        await AddClientAsync(client, new ClientCapabilities(ClientCaps.VolumeHost.Mon, ClientCaps.VolumeHost.Osd), cancellationToken);
+        CertificateRequest request = new(EntityName.Parse(client), [], Confirm: true);
+        Token token = await JoinTokens.CreateAsync(_monitors, request, TimeSpan.FromMinutes(2), cancellationToken, isIssue: true);
+        try
+        {
+            (X509Certificate2 certificate, TrustedCas trusted) =
+                await CertificateClient.RedeemJoinTokenAsync(token, key, _monitors.Time, cancellationToken);
+            return $"{certificate.ExportCertificatePem()}\n{trusted.ToPem()}";
+        }
+        catch (MonitorException e)
+        {
+            throw AdminException.From(e);
+        }
+    }
+
+    /// <summary>Writes a private key and the result of <see cref="IssueVolumeHostAsync"/> to a directory.</summary>
+    public static void SaveIdentity(string tlsDirectory, string client, ECDsa key, string certificates)
+    {
+        Directory.CreateDirectory(tlsDirectory);
+        string trusted = certificates[PemEncoding.Find(certificates).Location.End..].TrimStart();
+        PemFile.Replace(Path.Combine(tlsDirectory, TrustedCas.FileName), trusted, isSecret: false);
+        using X509Certificate2 certificate = X509Certificate2.CreateFromPem(certificates);
+        PemFile.WriteIdentity(tlsDirectory, EntityName.Parse(client), key, certificate);
+    }
 
     /// <summary>Renews this client's certificate and updates its trusted CAs. Running daemons and clients do this automatically.</summary>
     public async Task<CertificateFiles> RenewAsync(CancellationToken cancellationToken = default)

@@ -114,8 +114,8 @@ internal static class JoinTokens
                 PemFile.Replace(GetPendingPath(claim), key.ExportPkcs8PrivateKeyPem(), isSecret: true);
             }
 
-            (X509Certificate2 certificate, TrustedCas trustedCas) =
-                await CertificateClient.RedeemJoinTokenAsync(new Token(token) { Claim = claim }, key, time, cancellationToken);
+            (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(
+                new Token(token) { Claim = claim }, new PublicKey(key), time, cancellationToken);
             PemFile.WriteTrustedCas(directory, trustedCas);
             PemFile.WriteIdentity(directory, GetEntity(claim), key, certificate);
         }

@@ -24,6 +24,15 @@ public sealed class VolumeAdmin
     public async Task<VolumePool> OpenPoolAsync(string pool, CancellationToken cancellationToken = default) =>
         await VolumePool.OpenAsync(await _monitors.GetClientAsync(cancellationToken), pool, cancellationToken);
 
+    /// <summary>Opens a pool's volumes by <see cref="VolumeInfo.PoolId"/>, which a rename does not change.</summary>
+    /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
+    public async Task<VolumePool> OpenPoolAsync(long pool, CancellationToken cancellationToken = default)
+    {
+        CairnClient client = await _monitors.GetClientAsync(cancellationToken);
+        await (client.Map.Pools.ContainsKey(pool) ? Task.CompletedTask : client.RefreshMapAsync(cancellationToken));
+        return await VolumePool.OpenAsync(client, client.OpenPool(pool).PoolName, cancellationToken);
+    }
+
     /// <summary>Lists volumes by pool and name.</summary>
     /// <param name="pool">The pool, or null for all pools that this client can access.</param>
     public async Task<IReadOnlyList<VolumeReport>> ListAsync(string? pool = null, CancellationToken cancellationToken = default)

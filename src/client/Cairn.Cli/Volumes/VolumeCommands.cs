@@ -95,11 +95,11 @@ internal static class VolumeCommands
                 .. (await (await cli.Admin.Volumes.OpenPoolAsync(pool, cli.Token)).Trash.ListAsync(cli.Token))
                     .OrderBy(static t => t.Removed).Select(
                     t => new TrashEntryView(t.Volume.Pool, t.Volume.Name, t.Volume.Id, t.Volume.Size, t.Removed.ToUnixTimeMilliseconds(),
-                        t.IsBeingDeleted)),
+                        t.IsBeingDeleted, t.IsKeptForSnapshots)),
             ],
             static all => TextTable.Format("VOLUME|>SIZE|REMOVED|ID|STATE", all, static v =>
                 [$"{v.Pool}/{v.Name}", FormatBytes(v.Size), FormatTimestamp(v.RemovedUnixMs), v.Id, v.Deleting ? "being deleted"
-                    : "restorable"]))),
+                    : v.KeptForSnapshots ? "kept for its snapshots" : "restorable"]))),
         Define(
             "restore", "Restore a volume from the trash.",
             PathOf("volume", "Original name of the volume, as POOL/NAME. If the name is ambiguous, use POOL/ID."),
@@ -146,9 +146,31 @@ internal static class VolumeCommands
                     : $"volume {volume} was not locked; fenced clients can write again once they have been restarted");
         });
 
+    private static Command Publish => Define(
+        "publish", "Give a client that has the profile volume-host access to a volume, as the Kubernetes driver does.", Volume,
+        Text("client", "Name of the client, such as client.node1."),
+        Flag("--read-only", "Allow the client only to read."),
+        Flag("--shared", "Allow the volume to be published to other clients as well."),
+        (cli, path, client, readOnly, shared) => ChangeAsync(
+            cli, path, pool => pool.Provisioning.PublishAsync(path.Name, new(client, readOnly, shared), cli.Token),
+            v => $"published volume {v} to {client}"));
+
+    private static Command Unpublish => Define(
+        "unpublish", "End a client's access to a published volume, and fence it.", Volume,
+        Text("client", "Name of the client. Default: all clients.").Optional(),
+        async (cli, path, client) =>
+        {
+            (VolumePool pool, VolumeInfo volume) = client is "" ? throw Usage("the client name is empty") : await FindAsync(cli, path);
+            await pool.Provisioning.UnpublishAsync(volume, client, cli.Token);
+            await Show(cli, volume, client is null || volume.Publications.Any(p => p.Host == client)
+                ? $"unpublished volume {volume} from {client ?? "all clients"}"
+                : $"volume {volume} was not published to {client}");
+        });
+
     public static Command Create() => Group(
         "volume", "Manage volumes: block devices for virtual machines and hosts.",
-        [.. Basics, Remove, Trash, BreakLock, .. SnapshotCommands.All, .. VolumeTransferCommands.All, .. AttachCommands.All,
+        [.. Basics, Remove, Trash, BreakLock, Publish, Unpublish, .. SnapshotCommands.All, .. VolumeTransferCommands.All,
+            .. AttachCommands.All,
             BenchCommands.OnVolumes]);
 
     /// <param name="hasSnapshot">Whether the path must name a snapshot or must not, or null if it may.</param>
@@ -222,4 +244,5 @@ internal sealed record MessageView(string Message);
 /// <summary>The result of a command that changed a volume.</summary>
 internal sealed record VolumeChangeView(string Message, string Pool, string Name, string Id, long Size);
 
-internal sealed record TrashEntryView(string Pool, string Name, string Id, long Size, long RemovedUnixMs, bool Deleting);
+internal sealed record TrashEntryView(
+    string Pool, string Name, string Id, long Size, long RemovedUnixMs, bool Deleting, bool KeptForSnapshots);

@@ -13,7 +13,7 @@ namespace Cairn.Cli.Volumes;
 internal sealed record VolumeView(
     string Pool, string Name, string Id, long Size, long? Written, int ObjectSize, long CreatedUnixMs, long OpsLimit, long BytesLimit,
     string Writer, string State, string? Parent, IReadOnlyList<string>? Keep, IReadOnlyList<SnapshotView>? Snapshots, string Lock,
-    IReadOnlyDictionary<string, string> Labels, int Open)
+    IReadOnlyDictionary<string, string> Labels, int Open, IReadOnlyList<string> PublishedTo)
 {
     internal string Limits => string.Join(
         ", ", new[] { OpsLimit > 0 ? $"{FormatCount(OpsLimit)} ops/s" : null, BytesLimit > 0 ? $"{FormatBytes(BytesLimit)}/s"
@@ -30,7 +30,7 @@ internal sealed record VolumeView(
             GetState(report), v.Origin.Length > 0 ? v.Origin : null, report.Schedule?.Select(static r => $"{r}").ToArray(),
             report.Snapshots?.Select(static s => SnapshotView.From(s.Snapshot, s.ExclusiveBytes)).ToArray(),
             v.HasStrictLock ? "strict" : "takeover",
-            v.Labels, v.Users.Count);
+            v.Labels, v.Users.Count, [.. v.Publications.Select(static p => p.Host)]);
     }
 
     public static string GetState(VolumeReport report)
@@ -65,6 +65,7 @@ internal sealed record VolumeView(
         $"writer   {(Writer.Length > 0 ? Writer : "none")}",
         $"lock     {Lock}",
         $"state    {State}",
+        .. PublishedTo.Select(static host => $"host     {host}"),
         .. Labels.Select(static label => $"label    {label.Key}={label.Value}"),
         .. Parent is null ? (string[])[] : [$"parent   {Parent}"],
         .. Keep is [_, ..] ? [$"schedule {string.Join(' ', Keep)}"] : (string[])[],

@@ -2,6 +2,7 @@ using System.Collections;
 using System.Runtime.CompilerServices;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
+using Cairn.Messaging;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 
@@ -41,16 +42,26 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
     /// Once a PG has replied, it has completed or will reject everything that the client's map forbids at the time of the call. Its reply
     /// is durable.
     /// </remarks>
-    public async Task<BitArray> FindObjectsAsync(IReadOnlyList<string> names, CancellationToken cancellationToken)
+    /// <param name="timeout">How long to wait for a PG. If it does not reply, its objects are reported as existing.</param>
+    public async Task<BitArray> FindObjectsAsync(IReadOnlyList<string> names, TimeSpan timeout, CancellationToken cancellationToken)
     {
         while (true)
         {
+            using TimeoutSource limit = new(timeout, objecter.Time, cancellationToken);
             OsdMap map = objecter.Map!;
             PgId[] pgs = [.. TakeoverProtocol.GetBarrierPgs(map, pool.Id)];
-            var exists = new BitArray(names.Count);
+            var exists = new BitArray(names.Count, defaultValue: true);
             ILookup<PgId, int> byPg = Enumerable.Range(0, pgs.Length > 0 ? names.Count : 0)
                 .ToLookup(i => map.ObjectToPg(pool.Id, nspace, names[i]));
-            await Task.WhenAll(pgs.Select(pg => FindInPgAsync(pg, names, [.. byPg[pg]], exists, cancellationToken))).NoContext();
+            try
+            {
+                await Task.WhenAll(pgs.Select(pg => FindInPgAsync(pg, names, [.. byPg[pg]], exists, limit.Token))).NoContext();
+            }
+            catch (OperationCanceledException) when (limit.IsCancellationRequested)
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+            }
+
             if (GetPgCount() == pgs.Length)
             {
                 return exists;

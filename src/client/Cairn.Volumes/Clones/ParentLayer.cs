@@ -101,8 +101,8 @@ internal sealed class ParentLayer(Volume parent, long overlap)
                 int chunk = ObjectBitmap.GetChunkIndex(number);
                 long start = (long)chunk * ObjectBitmap.ChunkObjects;
                 int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
-                BitArray found =
-                    await parent.Views.QueryAsync(view => view.Objects.FindObjectsAsync(ObjectNames.GetRange(start, count))).NoContext();
+                BitArray found = await parent.Views.QueryAsync(
+                    view => view.Objects.FindObjectsAsync(ObjectNames.GetRange(start, count), ObjectBitmap.QueryTimeout)).NoContext();
                 IAsyncEnumerable<long> inheritedObjects =
                     parent.View.Parent?.ListObjectsAsync(start, start + count) ?? AsyncEnumerable.Empty<long>();
                 await foreach (long inherited in inheritedObjects.NoContext())

@@ -255,7 +255,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
             await retryPolicy.RunAsync(() => SubmitAcquireAsync(getRefusalReason)).NoContext();
             await retryPolicy.RunAsync(() => volume.RefreshAsync()).NoContext(); // The previous owner may have flattened or resized it.
 
-            // This query is also the barrier, after which every PG rejects the previous owner.
+            // This query is also the barrier, after which every PG rejects the previous owner. A PG that has not replied does so
+            // before it serves any request of this process, and the object map makes no claims about its objects.
             BitArray exist = await QueryChunkAsync(_isShared ? long.MaxValue : first - (first % ObjectBitmap.ChunkObjects)).NoContext();
             if (!_isShared)
             {
@@ -337,7 +338,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     {
         string[] names = ObjectNames.GetRange(
             start, (int)Math.Clamp(volume.CountObjects(volume.Info.DataEnd) - start, 0, ObjectBitmap.ChunkObjects));
-        return volume.Views.QueryAsync(view => view.Objects.FindObjectsAsync(names, _closing.Token));
+        TimeSpan timeout = mode.HasFlag(VolumeMode.Job) ? Timeout.InfiniteTimeSpan : ObjectBitmap.QueryTimeout;
+        return volume.Views.QueryAsync(view => view.Objects.FindObjectsAsync(names, timeout, _closing.Token));
     }
 
     private async Task WatchForTakeoverAsync()

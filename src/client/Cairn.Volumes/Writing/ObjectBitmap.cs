@@ -16,6 +16,11 @@ internal sealed class ObjectBitmap
     /// <summary>For a range of more objects than this, listing those that exist is cheaper than asking for each by name.</summary>
     public const int MaxProbedObjects = 4 * ChunkObjects;
 
+    /// <summary>
+    /// How long loading a chunk waits for a PG. One that is down must not block the whole volume, so its objects are assumed to exist.
+    /// </summary>
+    public static readonly TimeSpan QueryTimeout = TimeSpan.FromSeconds(3);
+
     private const int BitsPerWord = 64;
 
     private readonly ConcurrentDictionary<int, ulong[]> _chunks = new(concurrencyLevel: 1, capacity: 1);

@@ -17,7 +17,7 @@ internal sealed record Grant(Access Access, string? Pool = null, string? Namespa
     /// <summary>The role that the grant confers, if any.</summary>
     public Role Role { get; init; }
 
-    /// <summary>For a gateway: the client that it can act for. A trailing <c>*</c> matches any suffix.</summary>
+    /// <summary>The client that a gateway can act for, or that an issuer can add. A trailing <c>*</c> matches any suffix.</summary>
     public string? User { get; init; }
 
     public bool IsRestricted => Pool is not null || Namespace is not null || ObjectPrefix.Length > 0;

@@ -45,7 +45,8 @@ internal static class GrantParser
 
     private static Grant? ParseGrant(ReadOnlySpan<string> words, bool allowRestrictions, ref string error)
     {
-        if (words is ["profile", "osd-host" or "viewer" or "operator" or "pool-owner" or "gateway", ..])
+        if (words is ["profile", "osd-host" or "viewer" or "operator" or "pool-owner" or "gateway" or "volume-host" or "volume-host-issuer",
+            ..])
         {
             return ParseRole(words, isMonitor: !allowRestrictions, ref error);
         }
@@ -97,14 +98,16 @@ internal static class GrantParser
             {
                 Role = Role.PoolOwner, VolumeAccess = isMonitor ? VolumeAccess.Manage : VolumeAccess.None,
             },
-            ("gateway", 3, true) when GetValue(words, 2, "user") is { } user && IsUserPattern(user) =>
-                new Grant(Access.None) { Role = Role.Gateway, User = user },
+            ("gateway" or "volume-host-issuer", 3, true) when GetValue(words, 2, "user") is { } user && IsUserPattern(user) =>
+                new Grant(Access.None) { Role = words[1] == "gateway" ? Role.Gateway : Role.VolumeHostIssuer, User = user },
+            // No pool has an empty name, so only publications give this client access to objects.
+            ("volume-host", 2, _) => new Grant(isMonitor ? Access.None : Access.Read | Access.Write, Pool: "") { Role = Role.VolumeHost },
             _ => null,
         };
         error = grant is not null ? error
             : words[1] == "pool-owner" ? "expected 'profile pool-owner pool=NAME'"
-            : !isMonitor ? $"profile {words[1]} is a mon capability"
-            : words[1] == "gateway" ? "expected 'profile gateway user=client.NAME', where NAME may end with *"
+            : !isMonitor && words[1] != "volume-host" ? $"profile {words[1]} is a mon capability"
+            : words[1] is "gateway" or "volume-host-issuer" ? $"expected 'profile {words[1]} user=client.NAME', where NAME may end with *"
             : $"unexpected '{words[2]}' after profile {words[1]}";
         return grant;
     }
@@ -130,7 +133,7 @@ internal static class GrantParser
             || (id is not null && !VolumeNames.IsValidId(id)))
         {
             error = "expected 'profile volumes pool=NAME [volume=NAME]' (the profile can also be volumes-read-only or volumes-admin) "
-                + "or one of the profiles viewer, operator, pool-owner, osd-host and gateway, "
+                + "or one of the profiles viewer, operator, pool-owner, osd-host, gateway, volume-host and volume-host-issuer, "
                 + $"found '{string.Join(' ', words!)}'";
             return null;
         }

@@ -10,7 +10,7 @@ namespace Cairn.Maps.Auth;
 public sealed record MonCaps(Access Access)
 {
     /// <summary>Whether the client is allowed to subscribe to the cluster maps.</summary>
-    public bool CanReadMaps => Allows(Access.Read) || !VolumeGrants.IsEmpty || Has(Role.Gateway);
+    public bool CanReadMaps => Allows(Access.Read) || !VolumeGrants.IsEmpty || Has(Role.Gateway | Role.VolumeHost | Role.VolumeHostIssuer);
 
     /// <summary>The volume profiles. They allow volume commands and reading the maps, but nothing else.</summary>
     private ImmutableArray<Grant> VolumeGrants { get; init; } = [];
@@ -18,7 +18,7 @@ public sealed record MonCaps(Access Access)
     /// <summary>The roles that the client's profiles confer.</summary>
     public Role Roles { get; private init; }
 
-    private ImmutableArray<string> Users { get; init; } = [];
+    private ImmutableArray<Grant> UserGrants { get; init; } = [];
 
     public static bool TryParse(string text, out MonCaps caps, out string error)
     {
@@ -28,7 +28,7 @@ public sealed record MonCaps(Access Access)
         {
             VolumeGrants = [.. grants.Where(static g => g.IsVolumeProfile)],
             Roles = grants.Aggregate(Role.None, static (all, grant) => all | grant.Role),
-            Users = [.. grants.Select(static g => g.User).OfType<string>()],
+            UserGrants = [.. grants.Where(static g => g.User is not null)],
         };
         return isValid;
     }
@@ -60,11 +60,17 @@ public sealed record MonCaps(Access Access)
     public static string? GetActAsDenial(OsdMap map, string gateway, string user)
     {
         bool isAdministrator = Parse(ClientCaps.Get(map, user).Mon).Allows(Access.All);
-        return Parse(ClientCaps.Get(map, gateway).Mon).Users.Any(pattern => pattern == user
-            || (!isAdministrator && pattern.EndsWith('*') && user.StartsWith(pattern[..^1], StringComparison.Ordinal)))
+        return Parse(ClientCaps.Get(map, gateway).Mon).Covers(Role.Gateway, user, allowWildcard: !isAdministrator)
             ? null
             : $"{gateway} is not allowed to act for {user}; that requires the mon capability 'profile gateway user={user}'";
     }
 
+    /// <summary>Whether this client can issue the identity of a client that has, or is about to get, these capabilities.</summary>
+    public bool CanIssueVolumeHost(string client, ClientCaps caps) =>
+        caps == ClientCaps.VolumeHost && Covers(Role.VolumeHostIssuer, client, allowWildcard: true);
+
     public bool Allows(Access required) => (Access & required) == required;
+
+    private bool Covers(Role role, string user, bool allowWildcard) => UserGrants.Any(g => g.Role == role
+        && (g.User == user || (allowWildcard && g.User!.EndsWith('*') && user.StartsWith(g.User[..^1], StringComparison.Ordinal))));
 }

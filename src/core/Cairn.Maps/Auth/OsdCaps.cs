@@ -13,11 +13,15 @@ public sealed class OsdCaps
     private OsdCaps(ImmutableArray<Grant> grants)
     {
         _grants = grants;
+        IsVolumeHost = grants.Any(static g => g.Role == Role.VolumeHost);
         _unrestricted = grants.Where(static g => !g.IsRestricted).Aggregate(Access.None, static (all, grant) => all | grant.Access);
     }
 
     /// <summary>Full access, which daemons have.</summary>
     public static OsdCaps All { get; } = new([new Grant(Access.All)]);
+
+    /// <summary>Whether the client can also access the volumes that are published to it.</summary>
+    public bool IsVolumeHost { get; }
 
     public static bool TryParse(string text, out OsdCaps caps, out string error)
     {

@@ -22,4 +22,10 @@ public enum Role
 
     /// <summary>Acts for other clients (<c>profile gateway user=NAME</c>).</summary>
     Gateway = 16,
+
+    /// <summary>Uses the volumes that are published to it (<c>profile volume-host</c>).</summary>
+    VolumeHost = 32,
+
+    /// <summary>Adds volume hosts and gets their certificates (<c>profile volume-host-issuer user=NAME</c>).</summary>
+    VolumeHostIssuer = 64,
 }

@@ -25,6 +25,7 @@ internal static class NamespaceCodec
         wire.PreviousServers.AddRange(
             state.PreviousServers.Select(
                 static f => new Wire.PreviousServerEntry { Name = f.Name, Shared = f.IsShared, TakenOver = f.IsTakenOver }));
+        wire.Publications.AddRange(state.Publications);
         if (state.Removal is { } removal)
         {
             wire.Removal = new Wire.NamespaceRemoval
@@ -81,6 +82,7 @@ internal static class NamespaceCodec
             }),
         ],
         PreviousServers = [.. wire.PreviousServers.Select(static f => new PreviousServer(f.Name, f.Shared, f.TakenOver))],
+        Publications = [.. wire.Publications],
         Removal = wire.Removal is { } removal
             ? new NamespaceTrashInfo(removal.PurgeAtMs, removal.RequestedUnixMs, removal.Label, [.. removal.RestoreData.Span])
             {

@@ -26,11 +26,14 @@ public sealed record NamespaceState(NamespaceId Id)
     /// <summary>The endpoints at which clients of previous writers may reconnect, newest first.</summary>
     public ImmutableArray<PreviousServer> PreviousServers { get; init; } = [];
 
+    /// <summary>The hosts that can access the volume or one of its snapshots. The messages are never modified.</summary>
+    public ImmutableArray<Wire.Publication> Publications { get; init; } = [];
+
     /// <summary>Null unless the namespace is in the trash.</summary>
     public NamespaceTrashInfo? Removal { get; init; }
 
     /// <summary>Whether the state holds no information and can be dropped.</summary>
-    public bool IsEmpty => Writers.IsEmpty && PreviousServers.IsEmpty && Removal is null;
+    public bool IsEmpty => Writers.IsEmpty && PreviousServers.IsEmpty && Publications.IsEmpty && Removal is null;
 
     /// <summary>
     /// This state's part of the map encoding. It is cached, because an epoch changes only a few of thousands of namespaces.
@@ -55,6 +58,20 @@ public sealed record NamespaceState(NamespaceId Id)
             if (writer.Matches(entity, incarnation))
             {
                 return writer;
+            }
+        }
+
+        return null;
+    }
+
+    /// <param name="snapshot">The snapshot that a published clone depends on, or 0 for the volume itself.</param>
+    public Wire.Publication? FindPublication(string entity, ulong snapshot = 0)
+    {
+        foreach (Wire.Publication publication in Publications)
+        {
+            if (publication.Snapshot == snapshot && publication.Entity == entity)
+            {
+                return publication;
             }
         }
 

@@ -10,6 +10,9 @@ public sealed partial class VolumeRecord
     /// <summary>Whether an unfinished job has left a mixture of old and new data.</summary>
     public bool IsInconsistent => Job?.Kind is VolumeJobKind.Import or VolumeJobKind.ImportDiff or VolumeJobKind.Restore;
 
+    /// <summary>Whether the volume has been removed, but its snapshots have not.</summary>
+    public bool IsKeptForSnapshots => Trash is { HasRetentionAfterSnapshotsMs: true };
+
     /// <summary>Returns why a handle on the current content is invalid, or null if it is valid.</summary>
     public string? GetInvalidationReason(ulong openedVersion, string entity, string host) =>
         Trash is not null ? $"volume '{Name}' has been removed"

@@ -256,6 +256,7 @@ internal static class EntryApplier
         }
 
         TrashHandler.StartPurgingExpired(draft);
+        VolumeSnapshotHandler.RemoveReleased(draft);
         VolumeTrashHandler.StartPurgingExpired(draft);
         JoinTokenHandler.RemoveExpired(draft);
     }

@@ -66,6 +66,12 @@ public static class FeatureGates
     /// </summary>
     public const uint Administration = FeatureLevel.Administration;
 
+    /// <summary>
+    /// Volumes can be published to hosts, after which an OSD whose release would deny those hosts access can no longer come up. The removal
+    /// of volumes and snapshots can be deferred until nothing depends on them.
+    /// </summary>
+    public const uint Publications = FeatureLevel.Publications;
+
     /// <summary>The highest feature level that this release can apply.</summary>
     public const uint Latest = FeatureLevel.Latest;
 
@@ -79,6 +85,7 @@ public static class FeatureGates
         Operations => "host maintenance, the PG autoscaler, certificate revocation",
         VolumeCatalog => "the volume catalog",
         Administration => "draining, replacing and removing OSDs, roles, CA rotation",
+        Publications => "volumes for Kubernetes",
         _ => $"the features of level {level}",
     };
 

@@ -166,6 +166,7 @@ internal static class MapEventWriter
             {
                 { IsBeingDeleted: true } => $"{name} is being purged",
                 { } removal => $"{name} ('{removal.Label}') moved to the trash",
+                null when state is { Writers.IsEmpty: true, Publications.IsEmpty: false } => $"{name} published, and not locked",
                 null => $"{name} locked for writing by {string.Join(", ", state.Writers)}",
             };
             AddEvent(draft, StateEventKind.Namespace, HealthSeverity.HealthOk, text, OsdId.NoPrimary);

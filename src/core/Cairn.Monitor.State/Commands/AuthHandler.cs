@@ -124,6 +124,12 @@ internal static partial class AuthHandler
             return ChangeResult.Invalid(ErrorCode.UpgradeRequired, old.Message);
         }
 
+        if ((osd.IsVolumeHost || mon.Has(Role.VolumeHost | Role.VolumeHostIssuer))
+            && VolumePublishHandler.CheckFeatureSupport(draft) is { } unsupported)
+        {
+            return ChangeResult.Invalid(ErrorCode.UpgradeRequired, unsupported.Message);
+        }
+
         return entity == ClientCaps.Administrator && !mon.Allows(Access.All)
             ? ChangeResult.Refused(
                 ErrorCode.Refused, $"{entity} must keep mon 'allow *', which it needs to manage other clients' capabilities")

@@ -44,7 +44,8 @@ public static class CommandPolicy
             or Action.CrushWeightSetCreate or Action.CrushWeightSetRemove or Action.CrushWeightSetReweight
             or Action.UpmapRemove or Action.UpmapItemsSet or Action.UpmapItemsRemove or Action.UpmapPlan => (Write, Role.Operator),
 
-        Action.PoolSet or Action.Volume or Action.NamespaceAcquire or Action.NamespaceRelease or Action.NamespaceTrash
+        Action.NamespaceAcquire or Action.NamespaceRelease => (Write, Role.PoolOwner | Role.VolumeHost),
+        Action.PoolSet or Action.Volume or Action.NamespaceTrash
             or Action.NamespaceRestore or Action.SnapshotCreate or Action.SnapshotRemove or Action.SnapshotScheduleSet
             or Action.SnapshotDetach => (Write, Role.PoolOwner),
 
@@ -55,8 +56,9 @@ public static class CommandPolicy
         Action.MonAdd => (Write, Role.OsdHost),
 
         // A client that can grant access can grant it to itself.
-        Action.AuthCreateToken => (Access.All, Role.OsdHost),
-        Action.AuthAdd or Action.AuthCaps or Action.AuthRemove or Action.AuthRevoke or Action.AuthRevokeOne or Action.AuthIssue
+        Action.AuthCreateToken => (Access.All, Role.OsdHost | Role.VolumeHostIssuer),
+        Action.AuthAdd => (Access.All, Role.VolumeHostIssuer),
+        Action.AuthCaps or Action.AuthRemove or Action.AuthRevoke or Action.AuthRevokeOne or Action.AuthIssue
             or Action.AuthSetTrustedCas or Action.AuthRedeemToken or Action.AuthRenew => (Access.All, Role.None),
         _ => null,
     };
@@ -74,6 +76,8 @@ public static class CommandPolicy
             || (roles.HasFlag(Role.Operator) && IsWithinOperatorLimits(command))
             || (roles.HasFlag(Role.OsdHost) && (IsAboutOwnNewOsd(state, client, command) || AddsOwnMonitor(state, client, command)))
             || (roles.HasFlag(Role.PoolOwner) && IsAboutOwnPool(state.Map, caps, command))
+            || (roles.HasFlag(Role.VolumeHost) && IsAboutOwnPublishedLock(state.Map, client, command))
+            || (roles.HasFlag(Role.VolumeHostIssuer) && IssuesVolumeHost(state.Map!, caps, command))
             || IsAllowedByVolumeProfile(state.Map, caps, command);
     }
 
@@ -109,6 +113,17 @@ public static class CommandPolicy
     private static bool AddsOwnMonitor(MonitorState state, string client, Command command) =>
         command.MonAdd is { } add && client == $"client.{add.Name}"
         && state.Certificates.Of($"mon.{add.Name}").Any(c => !state.Map!.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId));
+
+    private static bool IsAboutOwnPublishedLock(OsdMap? map, string client, Command command) =>
+        GetNamespaces(command) is [var ns] && map?.FindNamespace(ns.Pool, ns.Name)?.FindPublication(client) is { ReadOnly: false }
+        && (command.NamespaceRelease is not { Entity.Length: > 0 } release || release.Entity == client);
+
+    private static bool IssuesVolumeHost(OsdMap map, MonCaps caps, Command command) => command switch
+    {
+        { AuthAdd: { Caps: { } requested } add } => caps.CanIssueVolumeHost(add.Entity, new ClientCaps(requested.Mon, requested.Osd)),
+        { AuthCreateToken.Token: { Hosts.Count: 0 } token } => caps.CanIssueVolumeHost(token.Entity, ClientCaps.Get(map, token.Entity)),
+        _ => false,
+    };
 
     private static bool IsAboutOwnPool(OsdMap? map, MonCaps caps, Command command) => command.PoolSet is { } set
         ? caps.OwnsPool(set.Pool) && !set.Force && OwnerOptions.Contains(set.Variable)

@@ -138,7 +138,7 @@ internal static class JoinTokenHandler
         }
 
         MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, token.CreatedBy).Mon);
-        return caps.Allows(Access.All)
+        return caps.Allows(Access.All) || caps.CanIssueVolumeHost(token.Entity, ClientCaps.Get(map, token.Entity))
             || (caps.Has(Role.OsdHost) && KeyRevocationHandler.ParseOsdEntity(token.Entity) is { } id && map.GetOsd(id) is { } osd
                 && osd.UpFrom < osd.CreatedIn);
     }

@@ -91,6 +91,8 @@ internal static class NamespaceValidator
         : !SupportsFeatureLevel(level, FeatureGates.VolumeCatalog)
             && draft.Map.Pools.Values.Any(static p => p.Flags.HasFlag(PoolFlags.VolumeCatalog))
             ? $"{osd} is running an older release that does not fence stale volume handles; upgrade it"
+        : !SupportsFeatureLevel(level, FeatureGates.Publications) && draft.Map.Namespaces.Values.Any(static n => !n.Publications.IsEmpty)
+            ? $"{osd} is running an older release that denies hosts access to published volumes; upgrade it"
         : null;
 
     /// <summary>Refuses a command if the namespace has changed since the caller saw it, and reports its current state.</summary>

@@ -98,6 +98,7 @@ internal sealed class CatalogEditor : CatalogView
     public CatalogVolume Invalidate(CatalogVolume volume)
     {
         CountBrokenLock(volume);
+        VolumePublishHandler.Withdraw(this, volume);
         FenceWriters(volume, static _ => true);
         FenceReaders(volume);
         return DropHandles(Update(volume, static r => r.ValidFrom = r.Version), static h => h.Snapshot == 0, mayReconnect: true);
@@ -149,6 +150,17 @@ internal sealed class CatalogEditor : CatalogView
         {
             Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "disconnect a volume's clients");
             Reply.Evicted += (uint)users.Length;
+        }
+    }
+
+    /// <summary>Requires that no host has been given the volume, even if it does not have it open at the moment.</summary>
+    /// <inheritdoc cref="RequireClosed"/>
+    public void RequireUnpublished(CatalogVolume volume, bool force, string action)
+    {
+        if (GetPublications(volume).Any())
+        {
+            VolumeRefusedException.ThrowIf(force ? null : $"cannot {action}: {DescribePublications(volume)}", ErrorCode.VolumeInUse);
+            Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "unpublish volumes");
         }
     }
 
@@ -213,7 +225,7 @@ internal sealed class CatalogEditor : CatalogView
         }
 
         Map = SnapshotHandler.Remove(Draft, Map, volume.Key.Namespace, snapshots);
-        return Prune(Put(volume.WithoutSnapshots(snapshots)));
+        return VolumeTrashHandler.ReleaseIfUnneeded(this, Prune(Put(volume.WithoutSnapshots(snapshots))));
     }
 
     /// <summary>Drops the sizes of removed snapshots, and the parent link if only those snapshots needed it.</summary>

@@ -233,7 +233,8 @@ public static class CatalogLoader
         foreach (CatalogVolume stored in volumes.Where(static v => !v.Snapshots.IsEmpty || v.Record.SizeHistory.Count > 0))
         {
             bool IsObsolete(SnapshotRecord s) =>
-                !editor.GetSnapshots(stored).Contains(s.Snapshot) || (s.Temporary && !stored.Handles.Any(h => h.Snapshot == s.Snapshot));
+                !editor.GetSnapshots(stored).Contains(s.Snapshot)
+                || (s is { Temporary: true, Removed: false } && !stored.Handles.Any(h => h.Snapshot == s.Snapshot));
             ulong[] obsolete = [.. stored.Snapshots.Values.Where(IsObsolete).Select(static s => s.Snapshot)];
             editor.Prune(editor.RemoveSnapshots(stored, obsolete));
         }

@@ -5,6 +5,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
+using Publication = Cairn.Maps.Wire.Publication;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -21,6 +22,8 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     public VolumeCatalog Catalog { get; protected set; } = catalog;
 
     public string Entity => entity;
+
+    public bool IsVolumeHost => _caps.Has(Role.VolumeHost);
 
     public static string FormatList(IEnumerable<string> items, int count) =>
         string.Join(", ", items.Take(MaxListed)) + (count > MaxListed ? $" and {count - MaxListed} more" : "");
@@ -42,6 +45,18 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
     public NamespaceState GetLock(CatalogVolume volume) =>
         Map.Namespaces.GetValueOrDefault(volume.Key.Namespace) ?? new NamespaceState(volume.Key.Namespace);
+
+    /// <summary>Returns the publications of the volume itself, without those of its snapshots.</summary>
+    public IEnumerable<Publication> GetPublications(CatalogVolume volume) =>
+        GetLock(volume).Publications.Where(static p => p.Snapshot == 0);
+
+    /// <summary>Returns the volume's publication to the caller, or null.</summary>
+    public Publication? FindPublication(CatalogVolume? volume) =>
+        IsVolumeHost && volume is not null ? GetLock(volume).FindPublication(entity) : null;
+
+    public string DescribePublications(CatalogVolume volume) =>
+        $"it is published to {FormatList(GetPublications(volume).Select(static p => p.Entity), GetPublications(volume).Count())}; "
+        + $"stop using it there, or fence those hosts with 'cairn volume unpublish {GetPath(volume)}'";
 
     public PoolCatalog GetPool(long pool) => !Map.Pools.ContainsKey(pool)
         ? throw new VolumeRefusedException(ErrorCode.PoolNotFound, $"pool {pool} does not exist")
@@ -69,15 +84,24 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     }
 
     /// <summary>Finds a volume that is not in the trash. A caller without access does not learn whether it exists.</summary>
-    public CatalogVolume Find(VolumeTarget target, VolumeAccess needed, string action)
+    /// <param name="orIfPublished">Whether a publication to the caller also gives it access.</param>
+    /// <param name="orIfKept">Whether to find a removed volume that is kept for its snapshots.</param>
+    public CatalogVolume Find(VolumeTarget target, VolumeAccess needed, string action, bool orIfPublished = false, bool orIfKept = false)
     {
         PoolCatalog pool = GetPool(target.Pool);
         CatalogVolume? volume = pool.Volumes.GetValueOrDefault(
             target.Id.Length > 0 ? target.Id : pool.Names.GetValueOrDefault(target.Name, ""));
-        Require(needed, target.Pool, volume?.Record.Id, action);
         string name = target.Name.Length > 0 ? target.Name : target.Id;
+        if (orIfPublished && IsVolumeHost && !Allows(needed, target.Pool, volume?.Record.Id))
+        {
+            // To its host, an unpublished volume does not exist. A denial would make the host wait for access.
+            return FindPublication(volume) is not null ? volume!
+                : throw new VolumeRefusedException(ErrorCode.VolumeNotFound, $"volume '{name}' is not published to {entity}");
+        }
+
+        Require(needed, target.Pool, volume?.Record.Id, action);
         string problem = target.Id.Length > 0 ? "no longer exists" : "does not exist";
-        return volume is { Record.Trash: null }
+        return volume is { Record.Trash: null } || (orIfKept && volume is { Record.IsKeptForSnapshots: true })
             ? volume
             : throw new VolumeRefusedException(ErrorCode.VolumeNotFound, $"volume '{name}' {problem} in pool '{GetPoolName(target.Pool)}'");
     }
@@ -157,6 +181,11 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
         VolumeRefusedException.ThrowIf(
             damage.Length > 0 ? $"volume '{GetPath(volume)}' is damaged: {damage}" : null, ErrorCode.VolumeDamaged);
+        if (snapshot == 0 && FindPublication(volume) is not null)
+        {
+            return;
+        }
+
         RequireObjectAccess(volume, isWrite ? Access.Read | Access.Write : Access.Read);
         foreach (CatalogVolume ancestor in ancestors.Take(needed))
         {
@@ -223,6 +252,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
                 : "",
             Damage = damage,
             Handles = { GetUsers(volume) },
+            Publications = { GetPublications(volume) },
             Snapshots =
             {
                 from snapshot in includeSnapshot is null ? [] : GetSnapshots(volume).All

@@ -12,6 +12,9 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
     public ImmutableSortedDictionary<ulong, SnapshotRecord> Snapshots { get; private init; } =
         ImmutableSortedDictionary<ulong, SnapshotRecord>.Empty;
 
+    /// <summary>The IDs of the snapshots that are kept only for their clones.</summary>
+    public ImmutableSortedSet<ulong> RemovedSnapshots { get; private init; } = [];
+
     public ImmutableArray<VolumeHandle> Handles { get; init; } = [];
 
     /// <summary>The handles that count as open.</summary>
@@ -25,6 +28,7 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
     public static CatalogVolume FromWire(VolumeState wire) => new(wire.Pool, wire.Record)
     {
         Snapshots = wire.Snapshots.ToImmutableSortedDictionary(static s => s.Snapshot, static s => s),
+        RemovedSnapshots = [.. wire.Snapshots.Where(static s => s.Removed).Select(static s => s.Snapshot)],
         SnapshotBytes = wire.Snapshots.Sum(GetBytes),
         Handles = [.. wire.Handles],
     };
@@ -38,12 +42,18 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
         SnapshotRecord record = GetSnapshot(id).Clone();
         change(record);
         long added = GetBytes(record) - GetBytes(Snapshots.GetValueOrDefault(id));
-        return this with { Snapshots = Snapshots.SetItem(id, record), SnapshotBytes = SnapshotBytes + added };
+        return this with
+        {
+            Snapshots = Snapshots.SetItem(id, record),
+            RemovedSnapshots = record.Removed ? RemovedSnapshots.Add(id) : RemovedSnapshots,
+            SnapshotBytes = SnapshotBytes + added,
+        };
     }
 
     public CatalogVolume WithoutSnapshots(IReadOnlyCollection<ulong> ids) => this with
     {
         Snapshots = Snapshots.RemoveRange(ids),
+        RemovedSnapshots = RemovedSnapshots.Except(ids),
         SnapshotBytes = SnapshotBytes - ids.Distinct().Sum(id => GetBytes(Snapshots.GetValueOrDefault(id))),
     };
 

@@ -20,6 +20,9 @@ public sealed record VolumeCatalog
     public ImmutableSortedDictionary<(VolumeKey Volume, ulong Snapshot), ImmutableSortedSet<VolumeKey>> Children { get; private init; } =
         ImmutableSortedDictionary<(VolumeKey, ulong), ImmutableSortedSet<VolumeKey>>.Empty;
 
+    /// <summary>The snapshots that were removed but kept for their clones, and no longer have any.</summary>
+    public ImmutableSortedSet<(VolumeKey Volume, ulong Snapshot)> Released { get; private init; } = [];
+
     /// <summary>The volumes that each process has open.</summary>
     public ImmutableSortedDictionary<VolumeSession, ImmutableSortedSet<VolumeKey>> Sessions { get; private init; } =
         ImmutableSortedDictionary<VolumeSession, ImmutableSortedSet<VolumeKey>>.Empty;
@@ -70,9 +73,8 @@ public sealed record VolumeCatalog
     internal VolumeCatalog WithPool(long pool, Func<PoolCatalog, PoolCatalog> change) =>
         this with { Pools = Pools.SetItem(pool, change(Pools.GetValueOrDefault(pool, PoolCatalog.Empty))) };
 
-    internal VolumeCatalog WithoutPool(long pool) =>
-        Pools.GetValueOrDefault(pool, PoolCatalog.Empty).Volumes.Values.Aggregate(this, static (catalog, v) => catalog.Reindex(v, null))
-            with { Pools = Pools.Remove(pool) };
+    internal VolumeCatalog WithoutPool(long pool) => Pools.GetValueOrDefault(pool, PoolCatalog.Empty).Volumes.Values.Aggregate(
+        this with { Pools = Pools.Remove(pool) }, static (catalog, v) => catalog.Reindex(v, null).IndexReleased(v, null));
 
     /// <summary>
     /// Marks every pool for comparison with its volume directory, which may be newer than a restored monitor. Each pool that the monitors
@@ -96,7 +98,26 @@ public sealed record VolumeCatalog
         counts.GetValueOrDefault(key) + (isAdded ? 1 : -1) is > 0 and var count ? counts.SetItem(key, count) : counts.Remove(key);
 
     private VolumeCatalog Replace(VolumeKey key, CatalogVolume? volume) =>
-        Reindex(Find(key), volume).WithPool(key.Pool, p => p.With(key.Id, volume));
+        Reindex(Find(key), volume).WithPool(key.Pool, p => p.With(key.Id, volume)).IndexReleased(Find(key), volume);
+
+    /// <summary>Reevaluates the snapshots that a change may have affected. The change has already been made.</summary>
+    private VolumeCatalog IndexReleased(CatalogVolume? before, CatalogVolume? after)
+    {
+        ImmutableSortedSet<(VolumeKey, ulong)> released = Released;
+        bool hasSameSnapshots = ReferenceEquals(before?.Snapshots, after?.Snapshots);
+        foreach (CatalogVolume volume in new[] { before, after }.OfType<CatalogVolume>())
+        {
+            IEnumerable<(VolumeKey, ulong)> own = volume.RemovedSnapshots.TakeWhile(_ => !hasSameSnapshots).Select(s => (volume.Key, s));
+            foreach ((VolumeKey key, ulong snapshot) in
+                volume.Record.Parent is { } link ? own.Append((new VolumeKey(link.Pool, link.Id), link.Snapshot)) : own)
+            {
+                bool isReleased = Find(key)?.RemovedSnapshots.Contains(snapshot) == true && GetChildren(key, snapshot).IsEmpty;
+                released = isReleased ? released.Add((key, snapshot)) : released.Remove((key, snapshot));
+            }
+        }
+
+        return this with { Released = released };
+    }
 
     /// <summary>Updates the indexes only for what has changed, because a volume may have thousands of handles.</summary>
     private VolumeCatalog Reindex(CatalogVolume? before, CatalogVolume? after)

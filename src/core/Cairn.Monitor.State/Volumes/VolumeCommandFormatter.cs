@@ -34,9 +34,10 @@ public static class VolumeCommandFormatter
 
     private static string Format(CatalogView view, VolumeCommand command)
     {
+        VolumeCreate? create = command.Create ?? command.Provision?.Create;
         string[] paths =
         [
-            .. command.Volumes.Select((t, i) => (i > 0 || command.Create is null) // The ID of a volume to create is ignored.
+            .. command.Volumes.Select((t, i) => (i > 0 || create is null) // The ID of a volume to create is ignored.
                 && view.Catalog.Find(new VolumeKey(t.Pool, t.Id)) is { } volume
                 ? view.GetPath(volume)
                 : $"{view.GetPoolName(t.Pool)}/{t.Name}"),
@@ -44,8 +45,11 @@ public static class VolumeCommandFormatter
         (string path, string at) = (paths[0], command.Snapshot.Length > 0 ? "@" + command.Snapshot : "");
         string text = command.ActionCase switch
         {
-            Action.Create when paths.Length > 1 => $"clone {paths[1]}{at} {path}",
-            Action.Create => $"{(command.Create.Import is null ? "create" : "import")} {path} {command.Create.Size}",
+            _ when create is not null && paths.Length > 1 => $"clone {paths[1]}{at} {path}",
+            _ when create is not null => $"{(create.Import is null ? "create" : "import")} {path} {create.Size}",
+            Action.Publish => $"publish {path} {command.Publish.Entity}",
+            Action.Unpublish => $"unpublish {path} {command.Unpublish.Entity}".TrimEnd(),
+            Action.RemoveDeferred => $"rm {path} (keeping its snapshots)",
             Action.Update => FormatUpdate(path, command.Update),
             Action.Remove => $"rm {path}{(command.Remove.HasRetentionMs ? $" --retention {command.Remove.RetentionMs / 1000}s" : "")}",
             Action.Undelete => $"trash restore {path} {command.Undelete.NewName}".TrimEnd(),
@@ -56,7 +60,8 @@ public static class VolumeCommandFormatter
             Action.FinishJob => $"{FormatJob(command.FinishJob.Kind)} {path} (completed)",
             Action.SnapshotCommit =>
                 $"snapshot create {path}@{command.SnapshotCommit.Name} {string.Join(' ', paths[1..])}".TrimEnd(' ', '@'),
-            Action.SnapshotRemove => $"snapshot rm {path}@{string.Join(',', command.SnapshotRemove.Snapshots)}",
+            Action.SnapshotRemove or Action.SnapshotRemoveDeferred =>
+                $"snapshot rm {path}@{string.Join(',', (command.SnapshotRemove ?? command.SnapshotRemoveDeferred).Snapshots)}",
             Action.SnapshotSchedule => $"snapshot schedule {path} " + (command.SnapshotSchedule.Rules.Count == 0
                 ? "none"
                 : string.Join(' ', command.SnapshotSchedule.Rules.Select(SnapshotScheduleCodec.FromWire))),

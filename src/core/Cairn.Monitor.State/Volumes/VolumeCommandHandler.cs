@@ -38,12 +38,17 @@ internal static class VolumeCommandHandler
         return CatalogEditor.Run(draft, entity, editor =>
         {
             VolumeRefusedException.ThrowIf(Validate(command));
-            string message = command.ActionCase switch
+            string id = Convert.ToHexStringLower(envelope.Id.Span); // It is random, and the same for each retry.
+            bool isKnown = command.ActionCase < Action.Provision || draft.FeatureLevel >= FeatureGates.Publications;
+            string message = (isKnown ? command.ActionCase : Action.None) switch
             {
-                // The command's ID is random, and the same for each retry.
-                Action.Create => Create(editor, command, Convert.ToHexStringLower(envelope.Id.Span)),
-                Action.Update => Update(editor, command),
-                Action.Remove => VolumeTrashHandler.Remove(editor, command),
+                Action.Create => Create(editor, command, command.Create, id),
+                Action.Provision => Provision(editor, command, id),
+                Action.Update => Update(editor, command.Volumes[0], command.Update),
+                Action.Publish => VolumePublishHandler.Publish(editor, command),
+                Action.Unpublish => VolumePublishHandler.Unpublish(editor, command),
+                Action.MarkFormatting => VolumePublishHandler.MarkFormatting(editor, command),
+                Action.Remove or Action.RemoveDeferred => VolumeTrashHandler.Remove(editor, command),
                 Action.Undelete => VolumeTrashHandler.Undelete(editor, command),
                 Action.Purge => VolumeTrashHandler.Purge(editor, command),
                 Action.Open => VolumeOpenHandler.Open(editor, command),
@@ -53,7 +58,7 @@ internal static class VolumeCommandHandler
                 Action.FinishJob => VolumeJobHandler.Finish(editor, command),
                 Action.SnapshotCreate => VolumeSnapshotHandler.Create(editor, command),
                 Action.SnapshotCommit => VolumeSnapshotHandler.Commit(editor, command),
-                Action.SnapshotRemove => VolumeSnapshotHandler.Remove(editor, command),
+                Action.SnapshotRemove or Action.SnapshotRemoveDeferred => VolumeSnapshotHandler.Remove(editor, command),
                 Action.SnapshotSchedule => VolumeSnapshotHandler.Schedule(editor, command),
                 Action.MarkDiffBase => VolumeSnapshotHandler.MarkDiffBase(editor, command),
                 _ => throw new VolumeRefusedException(ErrorCode.UpgradeRequired, "this monitor's release does not support this command"),
@@ -68,9 +73,10 @@ internal static class VolumeCommandHandler
         command.Volumes.Count > (command.Describe is { Snapshots: true } ? 1 : MaxTargets)
             || (command.Volumes.Count == 0 && command.Heartbeat is null)
             ? $"specify between 1 and {MaxTargets} volumes"
-        : command is { Create: not null, Volumes.Count: > 2 } ? "specify the new volume and at most one parent"
+        : command is { ActionCase: Action.Create or Action.Provision, Volumes.Count: > 2 }
+            ? "specify the new volume and at most one parent"
         : command.Client is not { Id: > 0 } client ? "the client ID is missing"
-        : new[] { client.Host, client.Process, command.Open?.Endpoint, command.BreakLock?.Host, command.Snapshot }
+        : new[] { client.Host, client.Process, command.Open?.Endpoint, command.BreakLock?.Host, command.Snapshot, command.Publish?.Entity }
             .Concat(command.Open?.ExportName.Split('/', 2) ?? [])
             .Any(static text => text is not null && (text.Length > MaxTextLength || text.Any(char.IsControl)))
             ? $"host, process, endpoint, export and snapshot names must be printable and at most {MaxTextLength} characters long"
@@ -95,7 +101,7 @@ internal static class VolumeCommandHandler
     private static void RequireCatalogCapacity(CatalogEditor editor, VolumeCommand command)
     {
         bool adds = command.ActionCase is Action.Create or Action.Update or Action.SnapshotCreate or Action.SnapshotCommit
-            || command.BeginJob?.Kind == VolumeJobKind.ImportDiff;
+            or Action.Provision || command.BeginJob?.Kind == VolumeJobKind.ImportDiff;
         foreach (long pool in adds ? command.Volumes.Select(static t => t.Pool).Distinct() : [])
         {
             VolumeRefusedException.ThrowIf(
@@ -107,9 +113,17 @@ internal static class VolumeCommandHandler
         }
     }
 
-    private static string Create(CatalogEditor editor, VolumeCommand command, string id)
+    private static string Provision(CatalogEditor editor, VolumeCommand command, string id)
     {
-        (long pool, string name, VolumeCreate create) = (command.Volumes[0].Pool, command.Volumes[0].Name, command.Create);
+        VolumeRefusedException.ThrowIf(command.Provision.Create is { Import: null } ? null : "the request must create a volume");
+        string message = Create(editor, command, command.Provision.Create!, id);
+        Update(editor, new VolumeTarget { Pool = command.Volumes[0].Pool, Id = id }, command.Provision.Update ?? new VolumeUpdate());
+        return message;
+    }
+
+    private static string Create(CatalogEditor editor, VolumeCommand command, VolumeCreate create, string id)
+    {
+        (long pool, string name) = (command.Volumes[0].Pool, command.Volumes[0].Name);
         PoolCatalog volumes = editor.GetPool(pool);
         editor.Require(VolumeAccess.Use, pool, null, "create volumes");
         if (create.Import is not null && volumes.Names.TryGetValue(name, out string? existing)
@@ -126,7 +140,7 @@ internal static class VolumeCommandHandler
                 : null,
             ErrorCode.LimitExceeded);
         VolumeRecord record = command.Volumes is [_, var parent]
-            ? CreateCloneRecord(editor, parent, command.Snapshot)
+            ? CreateCloneRecord(editor, parent, command)
             : new VolumeRecord { Size = create.Size, ObjectSize = create.ObjectSize == 0 ? DefaultObjectBytes : create.ObjectSize };
         VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(record.Size) ?? VolumeNames.ValidateObjectSize(record.ObjectSize));
         (record.Id, record.Name, record.CreatedUnixMs) = (id, name, editor.Draft.StampUnixMs);
@@ -146,10 +160,22 @@ internal static class VolumeCommandHandler
         return $"created volume '{editor.GetPath(volume)}'";
     }
 
-    private static VolumeRecord CreateCloneRecord(CatalogEditor editor, VolumeTarget target, string label)
+    private static VolumeRecord CreateCloneRecord(CatalogEditor editor, VolumeTarget target, VolumeCommand command)
     {
-        CatalogVolume parent = editor.Find(target, VolumeAccess.Read, "clone this volume");
-        ulong snapshot = editor.FindSnapshot(parent, label);
+        bool isLive = command is { Provision: not null, Snapshot.Length: 0 };
+        CatalogVolume parent = editor.Find(target, isLive ? VolumeAccess.Use : VolumeAccess.Read, "clone this volume", orIfKept: !isLive);
+        ulong snapshot;
+        if (isLive)
+        {
+            VolumeHandle handle = VolumeSnapshotHandler.FindOwningHandle(editor, command, parent);
+            snapshot = handle.Snapshot;
+            parent = editor.Put(VolumeSnapshotHandler.MarkRemoved(parent, snapshot) with { Handles = parent.Handles.Remove(handle) });
+        }
+        else
+        {
+            snapshot = editor.FindSnapshot(parent, command.Snapshot);
+        }
+
         editor.RequireReadable(parent, snapshot);
         VolumeRefusedException.ThrowIf(
             editor.GetAncestors(parent).All.Count + 1 >= VolumeRecord.MaxAncestors
@@ -166,13 +192,12 @@ internal static class VolumeCommandHandler
         };
     }
 
-    private static string Update(CatalogEditor editor, VolumeCommand command)
+    private static string Update(CatalogEditor editor, VolumeTarget target, VolumeUpdate update)
     {
-        VolumeUpdate update = command.Update;
         bool setsPolicy = update.HasOperationsPerSecond || update.HasBytesPerSecond || update.HasStrictLock;
         CatalogVolume volume = setsPolicy
-            ? editor.Find(command.Volumes[0], VolumeAccess.Manage, "change the limits or the lock mode of a volume")
-            : editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
+            ? editor.Find(target, VolumeAccess.Manage, "change the limits or the lock mode of a volume")
+            : editor.Find(target, VolumeAccess.Use, "change this volume");
         if (update.HasName)
         {
             editor.Require(VolumeAccess.Use, volume.Pool, null, "rename volumes");

@@ -63,7 +63,8 @@ internal static class VolumeJobHandler
     public static string Finish(CatalogEditor editor, VolumeCommand command)
     {
         VolumeFinishJob finish = command.FinishJob;
-        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
+        CatalogVolume volume =
+            editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume", orIfPublished: finish.Kind == VolumeJobKind.Flatten);
         VolumeRefusedException.ThrowIf(
             editor.GetInvalidationReason(volume, 0, finish.OpenedVersion, command.Client.Host), ErrorCode.VolumeInvalidated);
 
@@ -173,7 +174,9 @@ internal static class VolumeJobHandler
 
     private static CatalogVolume TakeOver(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, string verb)
     {
-        editor.RequireClosed(volume, static h => h.Snapshot == 0, command.Force, $"{verb} volume '{editor.GetPath(volume)}'");
+        string action = $"{verb} volume '{editor.GetPath(volume)}'";
+        editor.RequireUnpublished(volume, command.Force, action);
+        editor.RequireClosed(volume, static h => h.Snapshot == 0, command.Force, action);
         return editor.Invalidate(volume);
     }
 

@@ -30,6 +30,18 @@ internal static class VolumeLockHandler
                 editor.RequireConsistent(volume!);
             }
 
+            // The caller's access was checked before the command entered the log, and the volume may have been unpublished since.
+            if (editor.IsVolumeHost && editor.FindPublication(volume!) is not { ReadOnly: false })
+            {
+                editor.Require(VolumeAccess.Use, key.Pool, key.Id, "write to this volume");
+            }
+
+            VolumeRefusedException.ThrowIf(
+                editor.GetPublications(volume!).Any() && editor.FindPublication(volume!) is null && !command.PreservesContent
+                    ? $"cannot write to volume '{editor.GetPath(volume!)}': {editor.DescribePublications(volume!)}"
+                    : null,
+                ErrorCode.VolumeInUse);
+
             if ((command.PreservesContent || volume!.Record.StrictLock) && !editor.GetLock(volume!).Writers.IsEmpty)
             {
                 // The owner of a strict lock may be silent for as long as it could without the recovery.
@@ -79,16 +91,36 @@ internal static class VolumeLockHandler
         return $"broke the lock on volume '{path}'";
     }
 
+    /// <summary>Invalidates the handles of hosts that have lost access. It must not fail, and must not affect any other host.</summary>
+    public static void FenceUnpublished(CatalogEditor editor, CatalogVolume volume, string[] entities)
+    {
+        ulong oldestRemaining = volume.LiveHandles.Where(h => h.Snapshot == 0 && !entities.Contains(h.Entity))
+            .Select(static h => h.OpenedVersion).Append(ulong.MaxValue).Min();
+        volume = entities.Aggregate(
+            volume, (v, host) => AddFence(editor, v, host, Math.Min(oldestRemaining, GetValidFromAfterFence(v, host))));
+        Evict(editor, volume, h => entities.Contains(h.Entity), w => entities.Contains(w.Entity));
+    }
+
+    /// <summary>Fences writers and drops handles, and makes the caller wait for their leases.</summary>
+    private static void Evict(
+        CatalogEditor editor, CatalogVolume volume, Func<VolumeHandle, bool> handles, Func<NamespaceWriter, bool> writers)
+    {
+        NamespaceState state = editor.GetLock(volume);
+        editor.Reply.Evicted = (uint)editor.GetUsers(volume).Count(handles);
+        editor.CountBrokenLock(volume);
+        editor.FenceWriters(volume, writers);
+        editor.FenceReaders(volume);
+        DropFencedHandles(editor, volume, state, handles);
+    }
+
     private static string FenceHost(CatalogEditor editor, CatalogVolume volume, string host)
     {
         editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "fence a host");
-        (string path, NamespaceState state) = (editor.GetPath(volume), editor.GetLock(volume));
+        string path = editor.GetPath(volume);
         bool IsOnHost(VolumeHandle handle) =>
             (handle.Snapshot == 0 || handle.OwnsSnapshot) && (handle.Client.Host == host || handle.Entity == host);
 
-        // If the list is full, the oldest fence is dropped and applied to all hosts through ValidFrom, so that its handles stay invalid.
-        HostFence[] others = [.. volume.Record.Fences.Where(f => f.Host != host)];
-        ulong validFrom = Math.Max(volume.Record.ValidFrom, others.Length >= MaxFences ? others[^MaxFences].Version : 0);
+        ulong validFrom = GetValidFromAfterFence(volume, host);
         VolumeHandle[] bystanders = [.. volume.LiveHandles.Where(h => h.Snapshot == 0 && h.OpenedVersion < validFrom && !IsOnHost(h))];
         VolumeRefusedException.ThrowIf(
             bystanders.Length == 0 ? null
@@ -96,19 +128,22 @@ internal static class VolumeLockHandler
                 + $"{CatalogView.FormatUsers(bystanders)}; close and reopen it there first",
             ErrorCode.LimitExceeded);
 
-        editor.Reply.Evicted = (uint)editor.GetUsers(volume).Count(IsOnHost);
-        editor.CountBrokenLock(volume);
-        editor.FenceWriters(volume, w => w.Host == host || w.Entity == host);
-        editor.FenceReaders(volume);
-        volume = editor.Update(volume, record =>
-        {
-            record.ValidFrom = validFrom;
-            record.Fences.Clear();
-            record.Fences.AddRange([.. others.TakeLast(MaxFences - 1), new HostFence { Host = host, Version = record.Version }]);
-        });
-        DropFencedHandles(editor, volume, state, IsOnHost);
+        Evict(editor, AddFence(editor, volume, host, validFrom), IsOnHost, w => w.Host == host || w.Entity == host);
         return $"fenced {host} from volume '{path}' ({editor.Reply.Evicted} open handle(s))";
     }
+
+    /// <summary>If the list is full, its oldest fence is dropped and applied to all hosts, so that its handles stay invalid.</summary>
+    private static ulong GetValidFromAfterFence(CatalogVolume volume, string host) => Math.Max(
+        volume.Record.ValidFrom, volume.Record.Fences.Where(f => f.Host != host).Reverse().ElementAtOrDefault(MaxFences - 1)?.Version ?? 0);
+
+    private static CatalogVolume AddFence(CatalogEditor editor, CatalogVolume volume, string host, ulong validFrom) =>
+        editor.Update(volume, record =>
+        {
+            HostFence[] kept = [.. record.Fences.Where(f => f.Host != host).TakeLast(MaxFences - 1)];
+            record.ValidFrom = validFrom;
+            record.Fences.Clear();
+            record.Fences.AddRange([.. kept, new HostFence { Host = host, Version = record.Version }]);
+        });
 
     /// <summary>Drops handles. If one owned the lock, adds a tombstone for <see cref="CatalogEditor.CountBrokenLock"/>.</summary>
     /// <param name="state">The lock before it was broken.</param>

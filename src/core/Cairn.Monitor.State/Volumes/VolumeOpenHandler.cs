@@ -24,7 +24,9 @@ internal static class VolumeOpenHandler
     public static string Open(CatalogEditor editor, VolumeCommand command)
     {
         VolumeOpen open = command.Open;
-        CatalogVolume volume = editor.Find(command.Volumes[0], open.Writable ? VolumeAccess.Use : VolumeAccess.Read, "open this volume");
+        CatalogVolume volume = editor.Find(
+            command.Volumes[0], open.Writable ? VolumeAccess.Use : VolumeAccess.Read, "open this volume",
+            orIfPublished: command.Snapshot.Length == 0);
         ulong snapshot = command.Snapshot.Length > 0 ? editor.FindSnapshot(volume, command.Snapshot) : 0;
         VolumeHandle handle = new()
         {
@@ -130,6 +132,12 @@ internal static class VolumeOpenHandler
                 ? $"{editor.Entity} has too many open handles (maximum {MaxHandles} in total and {MaxHandlesPerVolume} per volume)"
                 : null,
             ErrorCode.LimitExceeded);
+
+        // Whatever this client writes is a user's data, which must not be taken for the remains of an interrupted mkfs.
+        if (handle.Writable && volume.Record.Formatting && editor.FindPublication(volume) is null)
+        {
+            volume = editor.Update(volume, static r => r.Formatting = false);
+        }
 
         // Copy only the known fields. The caller's message may have unknown fields of any size, which must not enter the replicated state.
         handle.Client = new VolumeClientInfo { Id = command.Client.Id, Host = command.Client.Host, Process = command.Client.Process };

@@ -72,7 +72,8 @@ public sealed class VolumeService
         result = result.Clone();
         long bytes = 0;
         foreach (CatalogVolume volume in keys.Select(state.Volumes.Find).OfType<CatalogVolume>()
-            .Where(v => view.Allows(VolumeAccess.Read, v.Pool, v.Record.Id)).TakeWhile(_ => bytes < MaxReplyBytes))
+            .Where(v => view.Allows(VolumeAccess.Read, v.Pool, v.Record.Id) || view.FindPublication(v) is not null)
+            .TakeWhile(_ => bytes < MaxReplyBytes))
         {
             VolumeDescription description = view.Describe(volume, reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot);
             if (command.SnapshotCommit is not null)
@@ -96,8 +97,11 @@ public sealed class VolumeService
         {
             VolumeRefusedException.ThrowIf(VolumeCommandHandler.Validate(command));
             CatalogView view = new(state.Map!, state.Volumes, entity);
-            VolumeDescription DescribeTarget(VolumeTarget target) =>
-                Describe(view, view.Find(target, VolumeAccess.Read, "read this volume"), command.Describe.Snapshots);
+            bool snapshots = command.Describe is { Snapshots: true };
+            VolumeDescription DescribeTarget(VolumeTarget target) => Describe(
+                view,
+                view.Find(target, VolumeAccess.Read, "read this volume", orIfPublished: !snapshots, orIfKept: snapshots),
+                snapshots ? static s => !s.Temporary : null);
             VolumeReply reply = command.Heartbeat is not null ? AnswerHeartbeat(view, command, nowMs)
                 : command.List is not null ? List(view, command.Volumes[0].Pool, command.List)
                 : new VolumeReply { Volumes = { LimitReply(command.Volumes.Select(DescribeTarget)) } };
@@ -203,7 +207,9 @@ public sealed class VolumeService
                 view.Map.Pools.ContainsKey(key.Pool) && view.Catalog.Pools.GetValueOrDefault(key.Pool) is not { IsLoaded: true }
                     ? new() { Unknown = true }
                 : !isRegistered && view.Map.Pools.ContainsKey(key.Pool) && !view.Allows(VolumeAccess.Read, key.Pool, key.Id)
-                    ? new() { Unknown = true }
+                    && view.FindPublication(volume) is null
+                    ? view.IsVolumeHost ? new() { Invalid = $"the volume is no longer published to {view.Entity}" }
+                        : new() { Unknown = true }
                 : view.GetInvalidationReason(volume, report.Snapshot, report.OpenedVersion, command.Client.Host) is { } reason
                     ? new() { Invalid = reason }
                 : !isRegistered ? new() { Unregistered = true }
@@ -243,12 +249,16 @@ public sealed class VolumeService
 
         int bytes = 0;
         List<VolumeDescription> page = [];
+        bool IsWanted(SnapshotRecord s) => s.Name.Length > 0 && (list.SnapshotName.Length == 0 || s.Name == list.SnapshotName);
+        bool IsListed(CatalogVolume v) => list.HasSnapshotName
+            ? !v.Snapshots.IsEmpty && v.Record is { Trash: null } or { IsKeptForSnapshots: true } && v.Snapshots.Values.Any(IsWanted)
+            : (v.Record.Trash is not null) == list.Trash;
         foreach (CatalogVolume listed in pool.Volumes.Values
-            .Where(v => string.CompareOrdinal(v.Record.Id, list.AfterId) > 0 && (v.Record.Trash is not null) == list.Trash)
+            .Where(v => string.CompareOrdinal(v.Record.Id, list.AfterId) > 0 && IsListed(v))
             .Where(v => view.Allows(VolumeAccess.Read, poolId, v.Record.Id))
             .TakeWhile(_ => bytes < PageBytes))
         {
-            page.Add(Describe(view, listed, includeSnapshots: false));
+            page.Add(Describe(view, listed, list.HasSnapshotName ? IsWanted : null));
             bytes += page[^1].CalculateSize();
         }
 
@@ -263,9 +273,9 @@ public sealed class VolumeService
         return new VolumeReply { Volumes = { page, purging }, NextId = bytes >= PageBytes ? page[^1].Record.Id : "" };
     }
 
-    private VolumeDescription Describe(CatalogView view, CatalogVolume volume, bool includeSnapshots)
+    private VolumeDescription Describe(CatalogView view, CatalogVolume volume, Func<SnapshotRecord, bool>? includeSnapshot)
     {
-        VolumeDescription description = view.Describe(volume, includeSnapshots ? static s => !s.Temporary : null);
+        VolumeDescription description = view.Describe(volume, includeSnapshot);
         description.WaitReason = volume.LiveHandles
             .Select(h => _sessions.GetValueOrDefault(VolumeSession.Of(h)).Waits?.GetValueOrDefault(volume.Key))
             .FirstOrDefault(static reason => reason is not null) ?? "";

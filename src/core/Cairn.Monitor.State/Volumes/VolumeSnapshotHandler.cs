@@ -18,6 +18,8 @@ internal static class VolumeSnapshotHandler
     /// <summary>Any reader can mark a snapshot as a diff base. The limit, per client, lets the schedule still free space.</summary>
     private const int MaxDiffBases = 16;
 
+    private const int MaxReleasesPerEntry = 200;
+
     public static string Create(CatalogEditor editor, VolumeCommand command)
     {
         VolumeSnapshotCreate create = command.SnapshotCreate;
@@ -55,8 +57,7 @@ internal static class VolumeSnapshotHandler
             ErrorCode.LimitExceeded);
         foreach (CatalogVolume volume in volumes)
         {
-            VolumeHandle handle = volume.Handles.FirstOrDefault(h => h.OwnsSnapshot && VolumeOpenHandler.IsSame(editor, command, h))
-                ?? throw new VolumeRefusedException(ErrorCode.SnapshotNotFound, "the snapshot expired before it was completed; try again");
+            VolumeHandle handle = FindOwningHandle(editor, command, volume);
             if (name.Length > 0 && volume.Record.Job?.NewSnapshot == name)
             {
                 editor.RequireConsistent(volume);
@@ -71,13 +72,20 @@ internal static class VolumeSnapshotHandler
         return $"created snapshot {editor.Reply.Snapshot} of {CatalogView.FormatList(volumes.Select(editor.GetPath), volumes.Length)}";
     }
 
+    /// <summary>Finds the command's handle, which owns a temporary snapshot.</summary>
+    public static VolumeHandle FindOwningHandle(CatalogView view, VolumeCommand command, CatalogVolume volume) =>
+        volume.Handles.FirstOrDefault(h => h.OwnsSnapshot && VolumeOpenHandler.IsSame(view, command, h))
+        ?? throw new VolumeRefusedException(ErrorCode.SnapshotNotFound, "the snapshot expired before it was completed; try again");
+
     public static string Remove(CatalogEditor editor, VolumeCommand command)
     {
-        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Manage, "remove snapshots");
-        VolumeRefusedException.ThrowIf(command.SnapshotRemove.Snapshots.Count > SnapshotHandler.MaxRemovalsPerCommand
+        bool isDeferred = command.SnapshotRemoveDeferred is not null;
+        IReadOnlyList<string> labels = (command.SnapshotRemove ?? command.SnapshotRemoveDeferred!).Snapshots;
+        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Manage, "remove snapshots", orIfKept: true);
+        VolumeRefusedException.ThrowIf(labels.Count > SnapshotHandler.MaxRemovalsPerCommand
             ? $"too many snapshots (maximum {SnapshotHandler.MaxRemovalsPerCommand})"
             : null);
-        SortedSet<ulong> ids = [.. command.SnapshotRemove.Snapshots.Select(label => editor.FindSnapshot(volume, label))];
+        SortedSet<ulong> ids = [.. labels.Select(label => editor.FindSnapshot(volume, label))];
         foreach (ulong id in ids)
         {
             string action = $"remove snapshot '{editor.GetPath(volume, id)}'";
@@ -86,12 +94,31 @@ internal static class VolumeSnapshotHandler
                 editor.RequireConsistent(volume);
             }
 
-            editor.RequireNoClones([(volume.Key, id)], action);
+            editor.RequireNoClones(isDeferred ? [] : [(volume.Key, id)], action);
             editor.RequireClosed(volume, h => h.Snapshot == id, command.Force, action);
         }
 
-        editor.RemoveSnapshots(editor.DropHandles(volume, h => ids.Contains(h.Snapshot)), ids);
+        volume = editor.DropHandles(volume, h => ids.Contains(h.Snapshot));
+        volume = isDeferred ? editor.Put(ids.Aggregate(volume, MarkRemoved)) : editor.RemoveSnapshots(volume, ids);
         return $"removed {ids.Count} snapshot(s) of volume '{editor.GetPath(volume)}'";
+    }
+
+    /// <summary>Hides a snapshot. <see cref="RemoveReleased"/> removes it once it has no clones.</summary>
+    public static CatalogVolume MarkRemoved(CatalogVolume volume, ulong snapshot) =>
+        volume.WithSnapshot(snapshot, static s => (s.Name, s.Temporary, s.Removed) = ("", true, true));
+
+    /// <summary>Removes hidden snapshots whose last clone has been flattened or purged.</summary>
+    public static void RemoveReleased(Draft draft)
+    {
+        foreach ((VolumeKey key, ulong snapshot) in draft.Volumes.Released.Take(MaxReleasesPerEntry))
+        {
+            CatalogEditor.Run(draft, "", editor =>
+            {
+                CatalogVolume volume = editor.Catalog.Find(key)!;
+                editor.RemoveSnapshots(volume, editor.IsSnapshotNeeded(volume, snapshot) ? [] : [snapshot]);
+                return "";
+            });
+        }
     }
 
     public static string Schedule(CatalogEditor editor, VolumeCommand command)

@@ -17,33 +17,55 @@ internal static class VolumeTrashHandler
     /// <summary>The number of volumes of a pool that are purged at a time. Each has an entry in the map.</summary>
     private const int MaxPurging = 1000;
 
+    private const long NeverMs = long.MaxValue / 2;
+
     public static string Remove(CatalogEditor editor, VolumeCommand command)
     {
+        (VolumeRemove remove, bool isDeferred) = (command.Remove ?? command.RemoveDeferred, command.RemoveDeferred is not null);
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "remove this volume");
         editor.Require(VolumeAccess.Use, volume.Pool, null, "remove volumes");
         bool isWorthless = volume.Record.Job?.Kind == VolumeJobKind.Import;
-        ulong retentionMs = isWorthless ? 0 : command.Remove.HasRetentionMs ? command.Remove.RetentionMs : DefaultRetentionMs;
+        ulong retentionMs = isWorthless ? 0 : remove.HasRetentionMs ? remove.RetentionMs : DefaultRetentionMs;
         if (retentionMs < DefaultRetentionMs && !isWorthless)
         {
             editor.Require(VolumeAccess.Manage, volume.Pool, null, "shorten the retention period of the trash");
         }
 
         string action = $"remove volume '{editor.GetPath(volume)}'";
-        editor.RequireNoClones([.. editor.GetSnapshots(volume).All.Select(s => (volume.Key, s.Id))], action);
+        editor.RequireNoClones([.. editor.GetSnapshots(volume).All.Where(_ => !isDeferred).Select(s => (volume.Key, s.Id))], action);
+        editor.RequireUnpublished(volume, command.Force, action);
         editor.RequireClosed(volume, static _ => true, command.Force, action);
-        MoveToTrash(editor, volume, retentionMs);
+        volume = MoveToTrash(editor, volume, retentionMs);
+        if (isDeferred)
+        {
+            ReleaseIfUnneeded(
+                editor, editor.Update(volume, r => (r.Trash.PurgeAtMs, r.Trash.RetentionAfterSnapshotsMs) = (NeverMs, retentionMs)));
+        }
+
         editor.Reply.Id = volume.Record.Id;
         return retentionMs == 0 ? $"removed volume '{editor.GetPath(volume)}'" : $"moved volume '{editor.GetPath(volume)}' to the trash";
     }
 
-    public static void MoveToTrash(CatalogEditor editor, CatalogVolume volume, ulong retentionMs)
+    public static CatalogVolume MoveToTrash(CatalogEditor editor, CatalogVolume volume, ulong retentionMs)
     {
         volume = editor.DropHandles(editor.Invalidate(volume), static h => h.Snapshot != 0);
-        editor.SetLock(new NamespaceState(volume.Key.Namespace));
-        editor.Update(volume, r => r.Trash = new VolumeTrashInfo
+        editor.SetLock(new NamespaceState(volume.Key.Namespace) { Publications = editor.GetLock(volume).Publications });
+        return editor.Update(volume, r => r.Trash = CreateTrashInfo(editor, editor.Draft.StampUnixMs, retentionMs));
+    }
+
+    /// <summary>Starts the retention period of a volume that was kept for its snapshots, if none has a name or a clone.</summary>
+    public static CatalogVolume ReleaseIfUnneeded(CatalogEditor editor, CatalogVolume volume)
+    {
+        if (!volume.Record.IsKeptForSnapshots || volume.Snapshots.Values.Any(static s => s.Name.Length > 0 || s.Removed))
         {
-            RemovedUnixMs = editor.Draft.StampUnixMs, PurgeAtMs = editor.Draft.ClockMs + (long)Math.Min(retentionMs, long.MaxValue / 4),
-        });
+            return volume;
+        }
+
+        // The removal of the last hidden snapshot leads back here.
+        ulong[] cloned = [.. editor.GetSnapshots(volume).All.Select(static s => s.Id).Where(s => editor.GetClones(volume.Key, s).Any())];
+        return cloned.Length > 0
+            ? editor.Put(cloned.Aggregate(volume, VolumeSnapshotHandler.MarkRemoved))
+            : editor.Update(volume, r => r.Trash = CreateTrashInfo(editor, r.Trash.RemovedUnixMs, r.Trash.RetentionAfterSnapshotsMs));
     }
 
     public static string Undelete(CatalogEditor editor, VolumeCommand command)
@@ -72,7 +94,13 @@ internal static class VolumeTrashHandler
         CatalogVolume volume = Find(editor, command.Volumes[0], VolumeAccess.Manage, "purge the trash");
         editor.RequireNoClones(
             [.. editor.GetSnapshots(volume).All.Select(s => (volume.Key, s.Id))], $"purge volume '{editor.GetPath(volume)}'");
-        editor.Update(volume, static r => r.Trash.PurgeAtMs = 0);
+        VolumeRefusedException.ThrowIf(
+            volume.Record.IsKeptForSnapshots && volume.Snapshots.Values.Any(static s => s.Name.Length > 0)
+                ? $"cannot purge volume '{editor.GetPath(volume)}': its snapshots have not been deleted; delete them where they were "
+                    + "created, or restore the volume with 'cairn volume trash restore' and remove it again"
+                : null,
+            ErrorCode.Refused);
+        editor.Update(volume, static r => r.Trash = new VolumeTrashInfo { RemovedUnixMs = r.Trash.RemovedUnixMs });
         return $"volume '{editor.GetPath(volume)}' is being purged";
     }
 
@@ -123,8 +151,10 @@ internal static class VolumeTrashHandler
             from snapshot in set.Value.All
             select (VolumeKey.FromNamespace(set.Key)!.Value, snapshot.Id);
         editor.RequireNoClones([.. snapshots], action, exceptInPool: pool.Id);
-        CatalogVolume[] open = [.. catalog.Volumes.Values.Where(v => editor.GetUsers(v).Any())];
-        IEnumerable<string> users = open.Select(v => $"{v.Record.Name} on {CatalogView.FormatUsers([.. editor.GetUsers(v)])}");
+        CatalogVolume[] open = [.. catalog.Volumes.Values.Where(v => editor.GetUsers(v).Any() || editor.GetPublications(v).Any())];
+        IEnumerable<string> users = open.Select(v => editor.GetUsers(v).Any()
+            ? $"{v.Record.Name} on {CatalogView.FormatUsers([.. editor.GetUsers(v)])}"
+            : $"{v.Record.Name} (published to {editor.GetPublications(v).First().Entity})");
         VolumeRefusedException.ThrowIf(
             open.Length == 0 || command.Force ? null
                 : $"cannot {action}: volumes are open: {CatalogView.FormatList(users, open.Length)}; close them, or use --force",
@@ -137,6 +167,9 @@ internal static class VolumeTrashHandler
         editor.EditCatalog(c => c.WithoutPool(pool.Id));
         return "";
     });
+
+    private static VolumeTrashInfo CreateTrashInfo(CatalogEditor editor, long removedUnixMs, ulong retentionMs) =>
+        new() { RemovedUnixMs = removedUnixMs, PurgeAtMs = editor.Draft.ClockMs + (long)Math.Min(retentionMs, long.MaxValue / 4) };
 
     /// <summary>Recovered monitors may have missed that a volume was restored from the trash and then cloned.</summary>
     private static bool MayHaveClones(CatalogView view, CatalogVolume volume) =>

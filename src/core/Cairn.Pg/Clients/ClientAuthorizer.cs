@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
@@ -92,7 +93,7 @@ public static class ClientAuthorizer
         bool isAllowed = op.Object is { } target
             ? target.Pool == op.Pg.Pool && caps.Allows(needed, pool.Name, target.Namespace, target.Name)
             : IsPgOpAllowed(caps, needed, pool.Name, op.Steps.Count > 0 ? op.Steps[0].Namespaces : []);
-        return isAllowed
+        return isAllowed || (caps.IsVolumeHost && IsPublished(map, client.Entity, op, needed))
             ? null
             : CreateRejection(
                 op,
@@ -100,6 +101,28 @@ public static class ClientAuthorizer
                 $"{client.Entity} does not have {FormatAccess(needed)} permission for this operation; "
                 + $"its OSD capabilities are '{ClientCaps.Get(map, client.Entity).Osd}'");
     }
+
+    /// <remarks>A PG operation reveals only which objects exist, so the publication of any snapshot allows it.</remarks>
+    private static bool IsPublished(OsdMap map, string entity, OsdOp op, Access needed)
+    {
+        string? ns = op.Object is { } target ? (target.Pool == op.Pg.Pool ? target.Namespace : null)
+            : op.Steps is [{ Namespaces: [var only] }] ? only
+            : null;
+        if (ns is null || map.FindNamespace(op.Pg.Pool, ns) is not { } state)
+        {
+            return false;
+        }
+
+        // A snapshot may hold data that has since been erased, and a rollback would reveal it.
+        return op.Object is { Snapshot: not ObjectId.Head } clone
+            ? needed == Access.Read && clone.Snapshot != 0 && state.FindPublication(entity, clone.Snapshot) is not null
+            : needed == Access.Read ? (op.Object is null ? HasAnyPublication(state, entity) : state.FindPublication(entity) is not null)
+            : state.FindPublication(entity) is { ReadOnly: false } && !HasRollback(op);
+    }
+
+    private static bool HasRollback(OsdOp op) => op.Steps.Any(static step => step is RollbackOp);
+
+    private static bool HasAnyPublication(NamespaceState state, string entity) => state.Publications.Any(p => p.Entity == entity);
 
     private static bool IsPgOpAllowed(OsdCaps caps, Access needed, string pool, IReadOnlyList<string> namespaces) =>
         namespaces.Count == 0 ? caps.Allows(needed, pool, null, null) : namespaces.All(ns => caps.Allows(needed, pool, ns, null));

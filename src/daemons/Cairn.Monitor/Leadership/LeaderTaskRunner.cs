@@ -187,6 +187,7 @@ internal sealed class LeaderTaskRunner(
         [
             .. map.Blocklist.Values,
             .. state.Volumes.Pools.Values.Where(static p => !p.Trash.IsEmpty).Select(static p => p.Trash.Min.PurgeAtMs),
+            .. state.Volumes.Released.Take(1).Select(static _ => long.MaxValue), // Any entry removes those that are no longer needed.
             .. state.Mutes.Values.Select(static m => m.UntilUnixMs).Where(static until => until > 0),
             .. map.Namespaces.Values.Select(static n => n.Removal).Where(static r => r is { IsBeingDeleted: false }).Select(
                 static r => r!.PurgeAtMs),

@@ -80,13 +80,14 @@ internal static class NbdCommandLine
         Description = "Print the listening addresses as JSON when the server is ready. Fatal errors are also printed as JSON.",
     };
 
-    public static RootCommand Build()
+    /// <param name="driver">See <see cref="NbdOptions.Driver"/>.</param>
+    public static RootCommand Build(INbdDriver? driver = null)
     {
         RootCommand root = new("Export Cairn volumes as block devices over the NBD protocol.")
         {
             Volumes, Conf, Id, Sockets, Addresses, Attach, ReadOnly, Shared, Tls, AllowAllLocalUsers, Set, Json,
         };
-        root.SetAction(static async (parsed, stopping) =>
+        root.SetAction(async (parsed, stopping) =>
         {
             try
             {
@@ -99,6 +100,7 @@ internal static class NbdCommandLine
                     Sockets = [.. (parsed.GetValue(Sockets) ?? []).Select(KernelPath.ResolveParents)],
                     Addresses = [.. (parsed.GetValue(Addresses) ?? []).Select(HostPort.Parse)],
                     AllowsAttach = parsed.GetValue(Attach),
+                    Driver = driver ?? new KernelNbdDriver(),
                     IsReadOnly = parsed.GetValue(ReadOnly),
                     IsShared = parsed.GetValue(Shared),
                     Tls = new TlsPolicy(parsed.GetValue(Tls), parsed.GetValue(AllowAllLocalUsers)),

@@ -1,4 +1,5 @@
 using Cairn.Configuration;
+using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
 
 namespace Cairn.Nbd.Commands;
@@ -31,6 +32,9 @@ internal sealed record NbdOptions
 
     /// <summary>Whether volumes may be attached as block devices of this host.</summary>
     public bool AllowsAttach { get; init; }
+
+    /// <summary>Tests replace the driver on hosts whose kernel has none.</summary>
+    public required INbdDriver Driver { get; init; }
 
     public TlsPolicy Tls { get; init; }
 

@@ -35,7 +35,7 @@ internal static class ServeCommand
 
         // Listen before contacting the cluster, so that clients can connect immediately and wait.
         (List<Socket> listening, IReadOnlyList<string> paths) = await ListenAsync(options, stopping);
-        string endpointId = ListenerSocketFactory.GetEndpointId(listening);
+        string endpointId = ListenerSocketFactory.GetEndpointId(listening, $"{options.Config.Entity}");
         try
         {
             listening.ForEach(socket => options.Tls.ValidateListener(socket.LocalEndPoint!));
@@ -47,7 +47,7 @@ internal static class ServeCommand
             TaskCompletionSource<IDeviceVolumeProvider> connected = new(TaskCreationOptions.RunContinuationsAsynchronously);
             // Start this before connecting, so that devices can be detached while the cluster is down. Their users may be waiting for that.
             await using AttachServer? attachServer = options.AllowsAttach
-                ? await AttachServer.StartAsync(connected.Task, budget, writers, time, logger, stopping)
+                ? await AttachServer.StartAsync(options.Driver, connected.Task, budget, writers, time, logger, stopping)
                 : null;
             if (attachServer is not null)
             {

@@ -43,6 +43,7 @@ internal sealed class AttachServer : IAsyncDisposable
 
     /// <exception cref="IOException">Another process is already attaching volumes, or a directory is not writable.</exception>
     public static async Task<AttachServer> StartAsync(
+        INbdDriver driver,
         Task<IDeviceVolumeProvider> cluster,
         RequestBudget budget,
         LocalWriterRegistry writers,
@@ -52,7 +53,7 @@ internal sealed class AttachServer : IAsyncDisposable
     {
         Directory.CreateDirectory(RunDirectory, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
         FileStream processLock = await AcquireHostLockAsync(Path.Combine(RunDirectory, "lock"), time, stopping).ConfigureAwait(false);
-        DeviceContext deviceContext = new(new KernelNbdDriver(), budget, writers, time, logger, stopping);
+        DeviceContext deviceContext = new(driver, budget, writers, time, logger, stopping);
         FreezeSession.ThawAfterCrash(FrozenPath);
         DeviceMarkerSet detached = new(Path.Combine(RunDirectory, "ended"));
         DeviceMarkerSet lost = new(Path.Combine(RunDirectory, "lost"));

@@ -37,6 +37,7 @@ internal sealed partial class HostVolumesService(DeviceManager devices, TimeProv
     private static AttachedVolume ToWire(DeviceStatus state) => new()
     {
         Volume = state.Backend.Volume,
+        Id = state.Backend.Id,
         Device = DeviceSymlinkManager.GetDevicePath(state.Number),
         Path = state.Path,
         Size = (ulong)state.Size,

@@ -30,7 +30,8 @@ internal static class ListenerSocketFactory
     /// Returns a cluster-wide unique identifier of the address at which clients reach this server. The next server that listens there takes
     /// over its clients. While they are running, it keeps the identifier even if the host or the socket is now known by another name.
     /// </summary>
-    public static string GetEndpointId(IReadOnlyList<Socket> listeners)
+    /// <param name="entity">Distinguishes servers that have neither a socket nor a machine ID, as in the pods of different nodes.</param>
+    public static string GetEndpointId(IReadOnlyList<Socket> listeners, string entity = "")
     {
         foreach (string path in listeners.Where(static s => s.AddressFamily == AddressFamily.Unix).Select(static s => $"{s.LocalEndPoint}"))
         {
@@ -49,7 +50,7 @@ internal static class ListenerSocketFactory
         string? network = address is IPEndPoint ? new FileInfo(NetworkPath).LinkTarget : "";
         string name = address is null or IPEndPoint ? $"{address}" : Path.GetFullPath($"{address}");
         name = name.Length <= MaxAddressLength ? name : Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(name)));
-        return $"{Environment.MachineName} {machine} {network} {name}";
+        return $"{Environment.MachineName} {(machine + name == "" ? entity : machine)} {network} {name}";
     }
 
     /// <summary>Listens on a Unix socket. A stale socket left by a dead process is replaced.</summary>

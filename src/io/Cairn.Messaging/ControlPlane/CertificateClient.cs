@@ -42,7 +42,7 @@ public static class CertificateClient
     /// <summary>Exchanges a join token for a certificate. The private key never leaves this process.</summary>
     /// <exception cref="MonitorException">The monitors rejected the request, or none of them could process it.</exception>
     public static Task<(X509Certificate2 Certificate, TrustedCas TrustedCas)> RedeemJoinTokenAsync(
-        Token token, ECDsa key, TimeProvider time, CancellationToken cancellationToken)
+        Token token, PublicKey key, TimeProvider time, CancellationToken cancellationToken)
     {
         RedeemRequest request = new()
         {

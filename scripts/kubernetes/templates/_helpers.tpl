@@ -1,0 +1,36 @@
+{{- define "cairn.image" -}}
+image: {{ required "set 'image' to the image that 'scripts/package image' has built" .Values.image | quote }}
+{{- end }}
+
+{{- define "cairn.env" -}}
+- {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+- {name: ADDRESS, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+- {name: DRIVER, value: {{ .Values.driver.name | quote }}}
+- {name: PREFIX, value: {{ .Values.driver.nodePrefix | quote }}}
+{{- end }}
+
+{{/* The part of a pod's specification that all daemons on nodes share. Volumes must not depend on the pod network or be evicted first. */}}
+{{- define "cairn.hostPod" -}}
+hostNetwork: true
+priorityClassName: system-node-critical
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+{{- end }}
+
+{{/* Places pods on a list of nodes. With an app, exactly one of its pods goes to each, and finds that node's data there. */}}
+{{- define "cairn.onNodes" -}}
+affinity:
+  nodeAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      nodeSelectorTerms:
+        {{- range sortAlpha .nodes }}
+        - matchFields: [{key: metadata.name, operator: In, values: [{{ quote . }}]}]
+        {{- end }}
+  {{- with .app }}
+  podAntiAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: {{ . }}}}}
+  {{- end }}
+{{- end }}
+
+{{- define "cairn.hasSnapshots" }}{{ if .Capabilities.APIVersions.Has "snapshot.storage.k8s.io/v1" }}yes{{ end }}{{ end }}
+{{- define "cairn.hasGroupSnapshots" }}{{ if .Capabilities.APIVersions.Has "groupsnapshot.storage.k8s.io/v1beta2" }}yes{{ end }}{{ end }}

@@ -1,0 +1,85 @@
+{{- if .Values.cluster.enabled }}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: cairn-bootstrap}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: cairn-bootstrap}
+rules:
+  - {apiGroups: [""], resources: [secrets, configmaps], verbs: [create]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [cairn-admin, cairn-host, cairn-controller], verbs: [get]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [cairn-admin], verbs: [update]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [cairn-cluster], verbs: [get, update]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: cairn-bootstrap}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: cairn-bootstrap}
+subjects: [{kind: ServiceAccount, name: cairn-bootstrap, namespace: {{ .Release.Namespace }}}]
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {name: cairn-bootstrap-{{ .Release.Revision }}}
+spec:
+  template:
+    spec:
+      serviceAccountName: cairn-bootstrap
+      restartPolicy: OnFailure
+      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+      containers:
+        - name: bootstrap
+          {{- include "cairn.image" . | nindent 10 }}
+          command: [cairn-pod, bootstrap]
+          env:
+            {{- include "cairn.env" . | nindent 12 }}
+            - {name: NAMESPACE, value: {{ quote .Release.Namespace }}}
+            - {name: CONTROLLER, value: {{ quote .Values.driver.controllerId }}}
+            - {name: POOLS, value: {{ join " " .Values.driver.pools | quote }}}
+            - {name: REPLICAS, value: {{ quote .Values.cluster.replicas }}}
+            - {name: MONITORS, value: "{{ range .Values.cluster.monitors }}{{ replace "." "-" .node }}={{ .address }} {{ end }}"}
+            - {name: OPTIONS, value: "{{ range $name, $value := .Values.cluster.options }}{{ $name }} = {{ $value }}\n{{ end }}"}
+---
+# Pods are replaced one at a time, each when the previous one is ready. Only the first replacement needs this check.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: cairn-ok-to-upgrade
+  annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-delete-policy: "before-hook-creation,hook-succeeded"}
+spec:
+  backoffLimit: 2
+  template:
+    spec:
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+      containers:
+        - name: check
+          {{- include "cairn.image" . | nindent 10 }}
+          command: {{ concat (list "cairn-pod" "ok-to-stop") (keys .Values.cluster.disks | sortAlpha) | toJson }}
+          volumeMounts: [{name: config, mountPath: /config}, {name: keys, mountPath: /keys}]
+      volumes: [{name: config, configMap: {name: cairn-cluster}}, {name: keys, secret: {secretName: cairn-host}}]
+---
+# For 'kubectl exec deploy/cairn-tools -- cairn status'.
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: cairn-tools}
+spec:
+  selector: {matchLabels: {app: cairn-tools}}
+  template:
+    metadata: {labels: {app: cairn-tools}}
+    spec:
+      automountServiceAccountToken: false
+      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+      containers:
+        - name: tools
+          {{- include "cairn.image" . | nindent 10 }}
+          command: [cairn-pod, idle]
+          volumeMounts: [{name: config, mountPath: /config}, {name: keys, mountPath: /keys}]
+      volumes:
+        - {name: config, configMap: {name: cairn-cluster}}
+        - name: keys
+          secret:
+            secretName: cairn-admin
+            items: [{key: client.admin.crt, path: client.admin.crt}, {key: client.admin.key, path: client.admin.key}]
+{{- end }}

@@ -1,0 +1,250 @@
+using System.Globalization;
+using Cairn.Csi.Wire;
+using Cairn.Linux;
+using Cairn.Volumes;
+using Grpc.Core;
+using static Cairn.Csi.CallInterceptor;
+using Capability = Cairn.Csi.Wire.NodeServiceCapability.Types.RPC.Types.Type;
+using Unit = Cairn.Csi.Wire.VolumeUsage.Types.Unit;
+
+namespace Cairn.Csi.Node;
+
+/// <summary>
+/// The CSI calls that make volumes available on this node. Only staging needs the cluster, so pods can still be stopped during an outage.
+/// </summary>
+/// <param name="client">The name of this node's client, which is also its node ID.</param>
+internal sealed class NodeService(
+    string client, ClusterVolumes cluster, VolumeAttacher attacher, FileSystems fileSystems, TimeProvider time) : Wire.Node.NodeBase
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
+
+    public override Task<NodeGetInfoResponse> NodeGetInfo(NodeGetInfoRequest request, ServerCallContext context) =>
+        Task.FromResult(new NodeGetInfoResponse { NodeId = client });
+
+    public override Task<NodeGetCapabilitiesResponse> NodeGetCapabilities(NodeGetCapabilitiesRequest request, ServerCallContext context) =>
+        Task.FromResult(new NodeGetCapabilitiesResponse
+        {
+            Capabilities =
+            {
+                from type in Enum.GetValues<Capability>()
+                where type is not (Capability.Unknown or Capability.VolumeMountGroup)
+                select new NodeServiceCapability { Rpc = new() { Type = type } },
+            },
+        });
+
+    public override async Task<NodeStageVolumeResponse> NodeStageVolume(NodeStageVolumeRequest request, ServerCallContext context)
+    {
+        (string path, CancellationToken token) = (RequirePath(request.StagingTargetPath, "staging_target_path"), GetToken(context));
+        VolumeAccessMode mode = VolumeAccessMode.From(request.VolumeCapability);
+        CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
+        (VolumePool pool, VolumeInfo volume) = await cluster.GetAsync(id, token);
+        VolumePublication publication = volume.Publications.FirstOrDefault(p => p.Host == client)
+            ?? throw Refused($"volume {volume} is not published to {client}");
+        if (mode.FileSystem is not null && publication.HasSeveralWriters)
+        {
+            throw Refused($"volume {volume} is published for writing on several nodes, so it cannot be mounted");
+        }
+
+        VolumeAttachment device = await AttachAsync(id, volume, publication, path, token);
+        if (mode.FileSystem is null)
+        {
+            // What the pod writes must not be taken for the remains of an interrupted mkfs.
+            bool isFlagged = volume.IsFormatting && !device.IsReadOnly;
+            await (isFlagged ? pool.Provisioning.SetFormattingAsync(volume, false, token) : Task.CompletedTask);
+            return new();
+        }
+
+        if (await Mount.FindAsync(path, token) is null)
+        {
+            string type = await fileSystems.EnsureFormattedAsync(pool, volume, device, mode.FileSystem, token);
+            Directory.CreateDirectory(path);
+            await FileSystems.MountAsync(device, type, path, request.VolumeCapability.Mount.MountFlags, token);
+        }
+
+        if (await FindMountAsync(device, path, token) is not { } mount || (mode.FileSystem != "" && mode.FileSystem != mount.FileSystem))
+        {
+            throw Error(StatusCode.AlreadyExists, $"another volume or type of file system is mounted at {path}");
+        }
+
+        // A clone may be larger than its source, and Kubernetes does not ask for an expansion then.
+        if (volume.Labels.ContainsKey(Controller.ControllerService.SourceLabel) && !mount.IsReadOnly)
+        {
+            await FileSystems.GrowAsync(device, mount, path, token);
+        }
+
+        return new();
+    }
+
+    public override async Task<NodeUnstageVolumeResponse> NodeUnstageVolume(NodeUnstageVolumeRequest request, ServerCallContext context)
+    {
+        string path = RequirePath(request.StagingTargetPath, "staging_target_path");
+        await UnstageAsync(ClusterVolumes.Parse(request.VolumeId, "volume_id"), path, GetToken(context));
+        return new();
+    }
+
+    public override async Task<NodePublishVolumeResponse> NodePublishVolume(NodePublishVolumeRequest request, ServerCallContext context)
+    {
+        (string target, CancellationToken token) = (RequirePath(request.TargetPath, "target_path"), GetToken(context));
+        VolumeAccessMode mode = VolumeAccessMode.From(request.VolumeCapability);
+        CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
+        VolumeAttachment? device = request.StagingTargetPath.Length > 0 ? await FindDeviceAsync(id, token) : null;
+        if (device is null || (mode.FileSystem is not null && await FindMountAsync(device, request.StagingTargetPath, token) is null))
+        {
+            throw Refused($"volume {id} is not staged at '{request.StagingTargetPath}'");
+        }
+
+        bool isReadOnly = request.Readonly || mode.IsReadOnly;
+        if (mode.FileSystem is null && isReadOnly && !device.IsReadOnly)
+        {
+            // The kernel allows writes through a device node even on a read-only mount.
+            throw Refused("a writable raw block volume cannot be made read-only for one pod; use the access mode ReadOnlyMany");
+        }
+
+        if (await Mount.FindAsync(target, token) is not null)
+        {
+            return await FindMountAsync(device, target, token) is { } mount && (mount.IsReadOnly == isReadOnly || device.IsReadOnly)
+                ? new()
+                : throw Error(StatusCode.AlreadyExists, $"another volume is mounted at {target}, or this one in another mode");
+        }
+
+        if (mode.IsForOnePod && await Mount.CountAsync(device.Device, token) > (mode.FileSystem is null ? 0 : 1))
+        {
+            throw Refused($"volume {device.Volume} is already used by another pod on this node");
+        }
+
+        Directory.CreateDirectory(mode.FileSystem is null ? Path.GetDirectoryName(target)! : target);
+        if (mode.FileSystem is null && !Path.Exists(target))
+        {
+            File.Create(target).Dispose();
+        }
+
+        BindMount.Create(mode.FileSystem is null ? device.Device : request.StagingTargetPath, target, isReadOnly);
+        return new();
+    }
+
+    public override async Task<NodeUnpublishVolumeResponse> NodeUnpublishVolume(
+        NodeUnpublishVolumeRequest request, ServerCallContext context)
+    {
+        Require(request.VolumeId, "volume_id");
+        string target = RequirePath(request.TargetPath, "target_path");
+        await Mount.RemoveAsync(target, GetToken(context));
+        await Tool.RunAsync(["rm", "--force", "--dir", target], GetToken(context));
+        return new();
+    }
+
+    public override async Task<NodeGetVolumeStatsResponse> NodeGetVolumeStats(NodeGetVolumeStatsRequest request, ServerCallContext context)
+    {
+        (VolumeAttachment device, Mount mount) = await FindPublishedAsync(request.VolumeId, request.VolumePath, GetToken(context));
+        NodeGetVolumeStatsResponse stats = new();
+        string problem = device.Problem.Length > 0 ? $"volume {device.Volume}: {device.Problem}"
+            : mount.IsFileSystemReadOnly && !device.IsReadOnly ? "the file system has become read-only; check the node's kernel log"
+            : "";
+        try
+        {
+            stats.Usage.AddRange(mount.FileSystem is null
+                ? [new VolumeUsage { Unit = Unit.Bytes, Total = device.Size }]
+                : await GetUsageAsync(request.VolumePath, GetToken(context)));
+        }
+        catch (IOException e)
+        {
+            problem = problem.Length > 0 ? problem : e.Message;
+        }
+
+        stats.VolumeCondition = new() { Abnormal = problem.Length > 0, Message = problem.Length > 0 ? problem : "ok" };
+        return stats;
+    }
+
+    public override async Task<NodeExpandVolumeResponse> NodeExpandVolume(NodeExpandVolumeRequest request, ServerCallContext context)
+    {
+        (long required, CancellationToken token) = (request.CapacityRange?.RequiredBytes ?? 0, GetToken(context));
+        (VolumeAttachment device, Mount mount) = await FindPublishedAsync(request.VolumeId, request.VolumePath, token);
+        long size = (await cluster.GetAsync(CsiId.Parse(request.VolumeId)!, token)).Volume.Size;
+        if (size < required)
+        {
+            throw Error(StatusCode.OutOfRange, $"volume {device.Volume} has only {size} bytes; the controller has not expanded it yet");
+        }
+
+        // cairn-nbd learns the new size from its next heartbeat.
+        while (device.Size < size)
+        {
+            await Task.Delay(PollInterval, time, token);
+            device = await FindDeviceAsync(CsiId.Parse(request.VolumeId)!, token) ?? throw Refused("the volume has been detached");
+        }
+
+        // The pod's mount may be read-only.
+        string path = request.StagingTargetPath.Length > 0 ? request.StagingTargetPath : request.VolumePath;
+        await (mount.FileSystem is null ? Task.CompletedTask : FileSystems.GrowAsync(device, mount, path, token));
+        return new() { CapacityBytes = device.Size };
+    }
+
+    private static async Task<VolumeUsage[]> GetUsageAsync(string path, CancellationToken token)
+    {
+        string output = await Tool.RunAsync(["stat", "--file-system", "--format=%S %b %f %a %c %d", path], token);
+        long[] n = [.. output.Split(' ').Select(static text => long.Parse(text, CultureInfo.InvariantCulture))];
+        return
+        [
+            new() { Unit = Unit.Bytes, Total = n[0] * n[1], Used = n[0] * (n[1] - n[2]), Available = n[0] * n[3] },
+            new() { Unit = Unit.Inodes, Total = n[4], Used = n[4] - n[5], Available = n[5] },
+        ];
+    }
+
+    /// <returns>Null unless this device is mounted at the path.</returns>
+    private static async Task<Mount?> FindMountAsync(VolumeAttachment device, string path, CancellationToken token) =>
+        await Mount.FindAsync(path, token) is { } mount && mount.Device == await Mount.GetDeviceNumberAsync(device.Device, token)
+            ? mount
+            : null;
+
+    private async Task<VolumeAttachment?> FindDeviceAsync(CsiId id, CancellationToken token) =>
+        (await attacher.ListAsync(token)).FirstOrDefault(d => d.Id == id.Volume && !d.Volume.Contains('@', StringComparison.Ordinal));
+
+    private async Task<(VolumeAttachment Device, Mount Mount)> FindPublishedAsync(string volume, string path, CancellationToken token)
+    {
+        Require(path, "volume_path");
+        return await FindDeviceAsync(ClusterVolumes.Parse(volume, "volume_id"), token) is { } device
+            && await FindMountAsync(device, path, token) is { } mount
+            ? (device, mount)
+            : throw Error(StatusCode.NotFound, $"volume {volume} is not mounted at {path}");
+    }
+
+    private async Task<VolumeAttachment> AttachAsync(
+        CsiId id, VolumeInfo volume, VolumePublication publication, string path, CancellationToken token)
+    {
+        // A device may be left over from an earlier publication. If the monitors do not list it, cairn-nbd is about to find out which.
+        while (await FindDeviceAsync(id, token) is { } old)
+        {
+            if (old.IsReadOnly != publication.IsReadOnly
+                || old.ProblemCode == ErrorCode.VolumeFenced.GetName() || old.ProblemCode == ErrorCode.VolumeMounted.GetName())
+            {
+                await UnstageAsync(id, path, token);
+            }
+            else if (volume.Users.Any(u => u.Entity == client))
+            {
+                break;
+            }
+            else
+            {
+                await Task.Delay(PollInterval, time, token);
+                volume = (await cluster.GetAsync(id, token)).Volume;
+            }
+        }
+
+        VolumeAttachOptions options = new() { IsReadOnly = publication.IsReadOnly, IsShared = publication.HasSeveralWriters };
+        VolumeAttachment device = await attacher.AttachAsync($"{volume}", options, token);
+        return device.Id == volume.Id ? device : throw Error(StatusCode.Aborted, $"volume {volume} has just been renamed");
+    }
+
+    /// <summary>Returns only when the device no longer exists, because the volume may be given to another node next.</summary>
+    private async Task UnstageAsync(CsiId id, string path, CancellationToken token)
+    {
+        await Mount.RemoveAsync(path, token);
+        if (await FindDeviceAsync(id, token) is { } device && device.ProblemCode != ErrorCode.VolumeMounted.GetName())
+        {
+            await attacher.DetachAsync(device.Volume, force: false, token);
+        }
+
+        while (await FindDeviceAsync(id, token) is not null)
+        {
+            await Task.Delay(PollInterval, time, token);
+        }
+    }
+}

@@ -1,0 +1,119 @@
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Volumes;
+using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
+
+namespace Cairn.Monitor.State.Tests.Volumes;
+
+/// <summary>The orders of commands that tests with real processes cannot force.</summary>
+public sealed class VolumePublicationTests
+{
+    private readonly CatalogWorld _world = new();
+    private readonly Caller _node;
+
+    public VolumePublicationTests()
+    {
+        _node = _world.AddClient("node", "profile volume-host");
+        Ok(_world.Create("v"));
+    }
+
+    private ulong Version => _world["v"].Record.Version;
+
+    [Fact]
+    public void A_delayed_command_cannot_undo_a_later_one()
+    {
+        ulong beforeUnpublish = Version;
+        Ok(Unpublish(Version));
+        Assert.Equal(ErrorCode.ConcurrentChange, Publish(beforeUnpublish).Code);
+        Ok(Publish(Version));
+        ulong beforePublish = Version;
+        Ok(Publish(Version));
+        Assert.Equal(ErrorCode.ConcurrentChange, Unpublish(beforePublish).Code);
+    }
+
+    [Fact]
+    public void A_lock_request_that_was_authorized_before_the_volume_was_unpublished_is_refused()
+    {
+        Ok(Publish(Version));
+        ulong opened = Ok(_world.Open("v", _node)).OpenedVersion;
+        Ok(_world.Acquire(_world["v"].Key, _node, opened));
+        Ok(Unpublish(Version));
+        Assert.Equal(ErrorCode.VolumeInvalidated, _world.Acquire(_world["v"].Key, _node, opened).Code);
+    }
+
+    [Fact]
+    public void A_handle_from_an_earlier_publication_stays_invalid()
+    {
+        Ok(Publish(Version));
+        ulong opened = Ok(_world.Open("v", _node)).OpenedVersion;
+        Ok(Unpublish(Version));
+        Ok(Publish(Version));
+        Assert.Equal(ErrorCode.VolumeInvalidated, _world.Run("v", new() { Open = new() { OpenedVersion = opened } }, _node).Code);
+    }
+
+    [Fact]
+    public void A_reader_keeps_a_shared_volume_however_many_other_hosts_come_and_go()
+    {
+        void Share(Caller host) =>
+            Ok(_world.Run("v", new() { Publish = new() { Entity = host.Entity, Shared = true, Version = Version } }));
+        Share(_node);
+        ulong opened = Ok(_world.Open("v", _node)).OpenedVersion;
+        foreach (Caller other in Enumerable.Range(0, 70).Select(i => _world.AddClient($"other{i}", "profile volume-host")))
+        {
+            Share(other);
+            Ok(_world.Run("v", new() { Unpublish = new() { Entity = other.Entity, Version = Version } }));
+        }
+
+        Ok(_world.Run("v", new() { Open = new() { OpenedVersion = opened } }, _node));
+        Assert.InRange(_world["v"].Record.Fences.Count, 1, 64);
+    }
+
+    [Fact]
+    public void A_volume_is_not_published_while_another_client_writes_to_it()
+    {
+        Caller admin = new(7, "laptop");
+        Ok(_world.Acquire(_world["v"].Key, admin, Ok(_world.Open("v", admin)).OpenedVersion));
+        Assert.Equal(ErrorCode.VolumeInUse, Publish(Version).Code);
+    }
+
+    [Fact]
+    public void A_half_formatted_volume_is_no_longer_assumed_empty_once_another_client_may_write_to_it()
+    {
+        Ok(Publish(Version));
+        Ok(_world.Run("v", new() { MarkFormatting = new() { Formatting = true } }, _node));
+        Ok(_world.Open("v", _node));
+        Ok(Unpublish(Version));
+        Assert.True(_world["v"].Record.Formatting);
+        Ok(_world.Open("v", new Caller(7, "laptop")));
+        Assert.False(_world["v"].Record.Formatting);
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("named")]
+    public void A_removed_volume_is_kept_for_a_snapshot_and_cannot_be_purged(string name)
+    {
+        VolumeKey key = _world["v"].Key;
+        ulong snapshot = Ok(_world.Snapshot("v", name)).Snapshot;
+        if (name.Length == 0)
+        {
+            Ok(_world.Clone("v", $"{snapshot}", "clone"));
+        }
+
+        Ok(_world.Run("v", new() { RemoveDeferred = new() { RetentionMs = 0 } }));
+        Assert.Equal(name.Length == 0 ? ErrorCode.VolumeHasClones : ErrorCode.Refused, _world.Run("v", new() { Purge = new() }).Code);
+        Assert.True(_world.Catalog.Find(key)!.Record.IsKeptForSnapshots);
+    }
+
+    [Fact]
+    public void Monitors_of_an_older_feature_level_refuse_a_deferred_removal()
+    {
+        CatalogWorld old = new(CreateCluster(FeatureGates.Administration));
+        Ok(old.Create("v"));
+        Assert.Equal(ErrorCode.UpgradeRequired, old.Run("v", new() { RemoveDeferred = new VolumeRemove() }).Code);
+    }
+
+    private ChangeResult Publish(ulong version) => _world.Run("v", new() { Publish = new() { Entity = _node.Entity, Version = version } });
+
+    private ChangeResult Unpublish(ulong version) => _world.Run("v", new() { Unpublish = new() { Version = version } });
+}
