@@ -43,6 +43,12 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         mayStart: false,
         cancellationToken);
 
+    /// <summary>Removes exactly this device unless it is in use, even if another attached volume has had the same name.</summary>
+    public Task RemoveAsync(VolumeAttachment device, CancellationToken cancellationToken = default) => CallAsync(
+        daemon => daemon.DetachAsync(new() { Volume = device.Volume, Id = device.Id }, cancellationToken: cancellationToken).ResponseAsync,
+        mayStart: false,
+        cancellationToken);
+
     /// <summary>Lists the volumes that are attached to this host.</summary>
     public async Task<IReadOnlyList<VolumeAttachment>> ListAsync(CancellationToken cancellationToken = default)
     {

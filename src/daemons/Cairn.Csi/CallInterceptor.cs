@@ -78,6 +78,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         ErrorCode.PermissionDenied => StatusCode.PermissionDenied,
         ErrorCode.LimitExceeded or ErrorCode.QuotaExceeded or ErrorCode.NoSpace => StatusCode.ResourceExhausted,
         ErrorCode.VolumeBusy or ErrorCode.ConcurrentChange => StatusCode.Aborted,
+        ErrorCode.ConfirmationRequired => StatusCode.Aborted, // Another call has just expanded the volume further.
         ErrorCode.VolumeInUse or ErrorCode.VolumeMounted or ErrorCode.VolumeFenced or ErrorCode.VolumeDamaged or ErrorCode.VolumeRestoring
             or ErrorCode.VolumeIncomplete or ErrorCode.UpgradeRequired or ErrorCode.IoError => StatusCode.FailedPrecondition,
         _ => StatusCode.Unavailable,

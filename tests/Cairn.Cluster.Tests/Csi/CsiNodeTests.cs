@@ -147,6 +147,21 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         await node.ReleaseAsync(volume);
     }
 
+    [Fact]
+    public async Task A_pod_keeps_its_raw_device_while_it_or_a_volume_with_the_same_name_is_unstaged()
+    {
+        await using CsiNode node = await CsiNode.StartAsync(csi);
+        string old = await csi.CreateAsync("reused");
+        string path = await node.UseAsync(old, Block());
+        await node.RunAsync($"printf a | dd of={path} conv=fsync");
+        await AssertFailsAsync(StatusCode.FailedPrecondition, node.UnstageAsync(old));
+        await csi.Cluster.CairnAsync("volume", "rename", "k8s/reused", "renamed");
+        string volume = await csi.CreateAsync("reused");
+        await node.UseAsync(volume, Block());
+        await node.ReleaseAsync(volume);
+        Assert.Equal("a", await node.RunAsync($"head -c 1 {path}"));
+    }
+
     /// <remarks>kubernetes/kubernetes#31272</remarks>
     [Fact]
     public async Task While_IO_is_stalled_calls_return_and_succeed_once_it_resumes()

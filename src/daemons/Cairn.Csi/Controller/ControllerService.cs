@@ -150,7 +150,14 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         string pool = VolumeParameters.GetPool(request.Parameters, options.Pools);
         SpaceUsage usage = await cluster.Admin.Cluster.GetSpaceUsageAsync(GetToken(context));
         bool isSupported = request.VolumeCapabilities.All(static c => VolumeAccessMode.GetProblem(c) is null);
-        return new() { AvailableCapacity = (long)(usage.Pools.FirstOrDefault(p => isSupported && p.Name == pool)?.AvailableBytes ?? 0) };
+        if (usage.Pools.FirstOrDefault(p => isSupported && p.Name == pool) is not { } used)
+        {
+            return new();
+        }
+
+        ulong quota = (await cluster.Admin.Pools.ListAsync(GetToken(context))).FirstOrDefault(p => p.Id == used.Id)?.QuotaMaxBytes ?? 0;
+        ulong left = quota == 0 ? ulong.MaxValue : quota - Math.Min(quota, used.Bytes);
+        return new() { AvailableCapacity = (long)Math.Min(used.AvailableBytes, left) };
     }
 
     public override async Task<ControllerExpandVolumeResponse> ControllerExpandVolume(

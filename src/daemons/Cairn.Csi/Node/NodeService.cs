@@ -88,12 +88,13 @@ internal sealed class NodeService(
         VolumeAccessMode mode = VolumeAccessMode.From(request.VolumeCapability);
         CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
         VolumeAttachment? device = request.StagingTargetPath.Length > 0 ? await FindDeviceAsync(id, token) : null;
-        if (device is null || (mode.FileSystem is not null && await FindMountAsync(device, request.StagingTargetPath, token) is null))
+        Mount? staged = device is null || mode.FileSystem is null ? null : await FindMountAsync(device, request.StagingTargetPath, token);
+        if (device is null || (mode.FileSystem is not null && staged is null))
         {
             throw Refused($"volume {id} is not staged at '{request.StagingTargetPath}'");
         }
 
-        bool isReadOnly = request.Readonly || mode.IsReadOnly;
+        bool isReadOnly = request.Readonly || mode.IsReadOnly || staged?.IsReadOnly == true;
         if (mode.FileSystem is null && isReadOnly && !device.IsReadOnly)
         {
             // The kernel allows writes through a device node even on a read-only mount.
@@ -239,7 +240,10 @@ internal sealed class NodeService(
         await Mount.RemoveAsync(path, token);
         if (await FindDeviceAsync(id, token) is { } device && device.ProblemCode != ErrorCode.VolumeMounted.GetName())
         {
-            await attacher.DetachAsync(device.Volume, force: false, token);
+            // A bind mount of a device node does not keep the device open, and would give its pod the next volume with that number.
+            await (await Mount.CountAsync(device.Device, token) == 0
+                ? attacher.RemoveAsync(device, token)
+                : throw Refused($"volume {device.Volume} is still used by a pod on this node"));
         }
 
         while (await FindDeviceAsync(id, token) is not null)

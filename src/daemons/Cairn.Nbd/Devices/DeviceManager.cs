@@ -115,12 +115,14 @@ internal sealed class DeviceManager(
     /// <summary>Detaches a device.</summary>
     /// <param name="volume">The volume's name when it was attached, or its current name. A snapshot can also be given by its ID.</param>
     /// <param name="force">Whether to detach the device even if it is in use. In that case, nothing waits for the cluster.</param>
+    /// <param name="id">The volume's ID, or an empty string for any.</param>
     /// <exception cref="AttachException">The volume is not attached, or is in use.</exception>
     /// <exception cref="IOException">The kernel rejected the request.</exception>
-    public async Task DetachAsync(string volume, bool force)
+    public async Task DetachAsync(string volume, bool force, string id = "")
     {
         volume = ExportName.Parse(volume)?.ToString() ?? volume;
-        (int Number, DeviceBackendId Backend)[] all = [.. ListKernelDevices().Where(d => !detached.Contains(d.Number))];
+        (int Number, DeviceBackendId Backend)[] all =
+            [.. ListKernelDevices().Where(d => !detached.Contains(d.Number) && (id.Length == 0 || d.Backend.Id == id))];
         (int number, DeviceBackendId? backend) = Array.Find(all, d => d.Backend.Volume == volume) is { Backend: not null } match
             ? match
             : Array.Find(all, d => _served.GetValueOrDefault(d.Number)?.Volume == volume
