@@ -267,21 +267,51 @@ def check_cluster():
         "enabled": True, "monitors": [{"node": f"n{n}", "address": f"10.99.0.{n}"} for n in (1, 2, 3)],
         "disks": {"n1": [directory], "n2": [directory], "n3": [{"path": device}, directory]},
         "monResources": {"requests": None}, "osdResources": {"requests": None}}}
-    install(values, "--wait", "--wait-for-jobs", "--timeout=15m")
+
+    def install_with(**changes):
+        install(values | {"cluster": values["cluster"] | changes}, "--wait", "--wait-for-jobs", "--timeout=15m")
+
+    def get_quorum():
+        return sorted(m["name"] for m in json.loads(cairn("mon", "stat", "-fjson"))["monitors"] if m["in_quorum"] and not m["joining"])
+    monitors = values["cluster"]["monitors"]
+    install_with(monitors=monitors[:1])
     for node in "n1", "n2", "n3":
         serve_devices(node)
     apply(claim("inner", "ext4"))
     run_workload("inner", ["python3", "-c", DATABASE], "n1")
     wait_for_commits("inner")
-    assert "ceph_" in kube("in", "curl", "-s", "10.99.0.3:9283/metrics")
+    assert "ceph_" in kube("in", "curl", "-s", "10.99.0.1:9283/metrics")
     kube("in", "curl", "-sf", "10.99.0.3:9291/metrics")
     ok(f"Cairn runs in pods: {cairn('health')}")
 
-    wait("an OSD pod can be evicted", lambda: evict("cairn-osd-0"))
+    install(values | {"cluster": values["cluster"] | {"monitors": [*monitors[:2], {"node": "n3", "address": "10.99.0.33"}]}})
+    wait("the wrong address is known", lambda: "10.99.0.33" in cairn("mon", "stat"))
+    install_with()
+    assert get_quorum() == ["n1", "n2", "n3"]
+    assert "failed" not in cairn("mon", "rm", "n1")
+    install_with(monitors=monitors[1:])
+    kube("on", 1, "bash", "-c", "rm -r /var/lib/cairn-pods/*/mon")
+    install_with()
+    assert get_quorum() == ["n1", "n2", "n3"]
+    ok("one monitor became three despite a wrong address, and the first was removed and added again")
+
+    mistyped = values["cluster"]["disks"] | {"n1": [directory | {"path": "/var/lib/ods"}]}
+    install(values | {"cluster": values["cluster"] | {"disks": mistyped}})
+    wait("the typo is reported", lambda: "no longer listed" in kubectl("logs", "-lapp=cairn-osd", "-cosd-0", check=False))
+    install_with()
+    assert sum(len(host["osds"]) for host in json.loads(cairn("host", "ls", "-fjson"))) == 4
+    ok("a mistyped directory created no OSD, and was corrected")
+
+    def can_drain():
+        return evict(wait("a guard runs", lambda: [p for p in get("pods", "-lapp=cairn-guard") if is_ready(p)])[0]["metadata"]["name"])
+    wait("a node can be drained", can_drain)
     cairn("pool", "set", "kubernetes", "min_size", 3)
-    wait("no OSD pod can be evicted", lambda: not evict("cairn-osd-0"))
+    wait("no node can be drained", lambda: not can_drain())
     cairn("pool", "set", "kubernetes", "min_size", 2)
-    wait("an OSD pod can be evicted again", lambda: evict("cairn-osd-0"))
+    wait("a node can be drained again", can_drain)
+    kubectl("drain", "n3", "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=5m")
+    wait("no second node can be drained", lambda: not can_drain())
+    kubectl("uncordon", "n3")
     ok("the disruption budget follows ok-to-stop")
 
     install(values | {"image": "localhost/cairn:2"})

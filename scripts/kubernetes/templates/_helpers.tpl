@@ -16,20 +16,15 @@ priorityClassName: system-node-critical
 imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
 {{- end }}
 
-{{/* Places pods on a list of nodes. With an app, exactly one of its pods goes to each, and finds that node's data there. */}}
+{{/* Places pods on a list of nodes. */}}
 {{- define "cairn.onNodes" -}}
 affinity:
   nodeAffinity:
     requiredDuringSchedulingIgnoredDuringExecution:
       nodeSelectorTerms:
-        {{- range sortAlpha .nodes }}
+        {{- range sortAlpha . }}
         - matchFields: [{key: metadata.name, operator: In, values: [{{ quote . }}]}]
         {{- end }}
-  {{- with .app }}
-  podAntiAffinity:
-    requiredDuringSchedulingIgnoredDuringExecution:
-      - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: {{ . }}}}}
-  {{- end }}
 {{- end }}
 
 {{- define "cairn.hasSnapshots" }}{{ if .Capabilities.APIVersions.Has "snapshot.storage.k8s.io/v1" }}yes{{ end }}{{ end }}

@@ -22,6 +22,7 @@ apiVersion: batch/v1
 kind: Job
 metadata: {name: cairn-bootstrap-{{ .Release.Revision }}}
 spec:
+  ttlSecondsAfterFinished: 86400
   template:
     spec:
       serviceAccountName: cairn-bootstrap
@@ -40,7 +41,9 @@ spec:
             - {name: MONITORS, value: "{{ range .Values.cluster.monitors }}{{ replace "." "-" .node }}={{ .address }} {{ end }}"}
             - {name: OPTIONS, value: "{{ range $name, $value := .Values.cluster.options }}{{ $name }} = {{ $value }}\n{{ end }}"}
 ---
-# Pods are replaced one at a time, each when the previous one is ready. Only the first replacement needs this check.
+{{- if not (dig "status" "numberUnavailable" 0 (lookup "apps/v1" "DaemonSet" .Release.Namespace "cairn-osd")) }}
+# Pods are replaced one at a time, each when the previous one is ready, and those that are not ready come first. Only the first replacement
+# of a ready pod needs this check.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -48,6 +51,7 @@ metadata:
   annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-delete-policy: "before-hook-creation,hook-succeeded"}
 spec:
   backoffLimit: 2
+  ttlSecondsAfterFinished: 3600
   template:
     spec:
       restartPolicy: Never
@@ -56,10 +60,11 @@ spec:
       containers:
         - name: check
           {{- include "cairn.image" . | nindent 10 }}
-          command: {{ concat (list "cairn-pod" "ok-to-stop") (keys .Values.cluster.disks | sortAlpha) | toJson }}
+          command: [cairn-pod, ok-to-restart]
           volumeMounts: [{name: config, mountPath: /config}, {name: keys, mountPath: /keys}]
       volumes: [{name: config, configMap: {name: cairn-cluster}}, {name: keys, secret: {secretName: cairn-host}}]
 ---
+{{- end }}
 # For 'kubectl exec deploy/cairn-tools -- cairn status'.
 apiVersion: apps/v1
 kind: Deployment

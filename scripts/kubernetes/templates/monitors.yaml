@@ -2,21 +2,18 @@
 {{- $nodes := list }}
 {{- range .Values.cluster.monitors }}{{ $nodes = append $nodes .node }}{{ else }}{{ fail "set 'cluster.monitors'" }}{{ end }}
 apiVersion: apps/v1
-kind: StatefulSet
+kind: DaemonSet
 metadata: {name: cairn-mon}
 spec:
-  serviceName: cairn-metrics
-  replicas: {{ len $nodes }}
-  podManagementPolicy: Parallel
   minReadySeconds: 5
   selector: {matchLabels: {app: cairn-mon}}
   template:
     metadata:
       labels: {app: cairn-mon, cairn.storage/metrics: "true"}
-      annotations: {cairn.storage/options: {{ toJson .Values.cluster.options | sha256sum }}}
+      annotations: {cairn.storage/options: {{ list .Values.cluster.options .Values.cluster.monitors | toJson | sha256sum }}}
     spec:
       {{- include "cairn.hostPod" . | nindent 6 }}
-      {{- include "cairn.onNodes" (dict "nodes" $nodes "app" "cairn-mon") | nindent 6 }}
+      {{- include "cairn.onNodes" $nodes | nindent 6 }}
       automountServiceAccountToken: false
       containers:
         - name: mon
@@ -36,15 +33,8 @@ spec:
         - name: keys
           projected:
             defaultMode: 0400
-            sources: [{secret: {name: cairn-host}}, {secret: {name: cairn-admin, items: [{key: ca.key, path: ca.key}]}}]
+            sources: [{secret: {name: cairn-host}}, {secret: {name: cairn-admin}}]
         - {name: state, hostPath: {path: {{ .Values.cluster.stateDirectory }}, type: DirectoryOrCreate}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: cairn-mon}
-spec:
-  minAvailable: {{ max (sub (len $nodes) 1) (add (div (len $nodes) 2) 1) }}
-  selector: {matchLabels: {app: cairn-mon}}
 ---
 apiVersion: v1
 kind: Service

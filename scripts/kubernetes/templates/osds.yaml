@@ -12,20 +12,17 @@ data:
 ---
 # A pod runs all OSDs of a node, because the node is the unit that is drained and upgraded. Its container N has the node's disk N.
 apiVersion: apps/v1
-kind: StatefulSet
+kind: DaemonSet
 metadata: {name: cairn-osd}
 spec:
-  serviceName: cairn-metrics
-  replicas: {{ len $nodes }}
-  podManagementPolicy: Parallel
   selector: {matchLabels: {app: cairn-osd}}
   template:
     metadata:
-      labels: {app: cairn-osd, cairn.storage/budget: osd, cairn.storage/metrics: "true"}
+      labels: {app: cairn-osd, cairn.storage/metrics: "true"}
       annotations: {cairn.storage/options: {{ list .Values.cluster.options .Values.cluster.disks | toJson | sha256sum }}}
     spec:
       {{- include "cairn.hostPod" . | nindent 6 }}
-      {{- include "cairn.onNodes" (dict "nodes" $nodes "app" "cairn-osd") | nindent 6 }}
+      {{- include "cairn.onNodes" $nodes | nindent 6 }}
       automountServiceAccountToken: false
       containers:
         {{- range until (int $slots) }}
@@ -53,35 +50,6 @@ spec:
         - {name: state, hostPath: {path: {{ .Values.cluster.stateDirectory }}, type: DirectoryOrCreate}}
         - {name: dev, hostPath: {path: /dev}}
         - {name: host, hostPath: {path: /}}
----
-# These pods do nothing. Each is ready while its node passes 'cairn osd ok-to-stop', and otherwise uses up the OSDs' disruption budget.
-apiVersion: apps/v1
-kind: DaemonSet
-metadata: {name: cairn-ok-to-stop}
-spec:
-  selector: {matchLabels: {app: cairn-ok-to-stop}}
-  updateStrategy: {rollingUpdate: {maxUnavailable: 100%}}
-  template:
-    metadata: {labels: {app: cairn-ok-to-stop, cairn.storage/budget: osd}}
-    spec:
-      {{- include "cairn.hostPod" . | nindent 6 }}
-      {{- include "cairn.onNodes" (dict "nodes" $nodes) | nindent 6 }}
-      automountServiceAccountToken: false
-      containers:
-        - name: check
-          {{- include "cairn.image" . | nindent 10 }}
-          command: [cairn-pod, idle]
-          env: {{- include "cairn.env" . | nindent 12 }}
-          readinessProbe: {exec: {command: [sh, -c, 'cairn-pod ok-to-stop "$NODE"']}, timeoutSeconds: 20, failureThreshold: 1}
-          volumeMounts: [{name: config, mountPath: /config}, {name: keys, mountPath: /keys}]
-      volumes: [{name: config, configMap: {name: cairn-cluster}}, {name: keys, secret: {secretName: cairn-host}}]
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: cairn-osd}
-spec:
-  minAvailable: {{ sub (mul 2 (len $nodes)) 1 }}
-  selector: {matchLabels: {cairn.storage/budget: osd}}
 {{- if .Capabilities.APIVersions.Has "monitoring.coreos.com/v1" }}
 ---
 apiVersion: monitoring.coreos.com/v1
