@@ -64,6 +64,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         NodeUnstageVolumeRequest r => r.VolumeId,
         NodeExpandVolumeRequest r => r.VolumeId,
         NodePublishVolumeRequest { VolumeCapability.AccessMode.Mode: Mode.SingleNodeSingleWriter } r => r.VolumeId,
+        NodePublishVolumeRequest { VolumeCapability.Block: not null } r => r.VolumeId, // It must not race with unstaging.
         NodePublishVolumeRequest r => r.TargetPath, // Pods that share a volume start at the same time.
         NodeUnpublishVolumeRequest r => r.TargetPath,
         _ => null,

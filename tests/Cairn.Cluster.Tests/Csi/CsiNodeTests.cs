@@ -162,6 +162,16 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         Assert.Equal("a", await node.RunAsync($"head -c 1 {path}"));
     }
 
+    [Fact]
+    public async Task A_subPath_with_the_name_of_a_device_does_not_block_its_unstaging()
+    {
+        await using CsiNode node = await CsiNode.StartAsync(csi);
+        (string tenant, string victim) = (await csi.CreateAsync("tenant"), await csi.CreateAsync("victim"));
+        (string path, string other) = (await node.UseAsync(tenant), await node.UseAsync(victim));
+        await node.RunAsync($"cd {path}; name=$(basename $(findmnt -no SOURCE {other})); mkdir $name; mount --bind $name $name");
+        await node.ReleaseAsync(victim);
+    }
+
     /// <remarks>kubernetes/kubernetes#31272</remarks>
     [Fact]
     public async Task While_IO_is_stalled_calls_return_and_succeed_once_it_resumes()

@@ -84,6 +84,15 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_device_stays_attached_if_the_caller_has_given_up()
+    {
+        DeviceManager devices = Start(_cluster!);
+        await AttachAsync(devices);
+        await Assert.ThrowsAsync<OperationCanceledException>(() => devices.DetachAsync(Name, force: false, "", new(canceled: true)));
+        Assert.Null(Assert.Single(devices.List()).Code);
+    }
+
+    [Fact]
     public async Task A_device_can_be_detached_while_the_cluster_is_down()
     {
         _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);

@@ -26,9 +26,11 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
     public static async Task<int> CountAsync(string node, CancellationToken token)
     {
         string device = await GetDeviceNumberAsync(node, token);
+        // A pod can bind a directory named "nbd0" of its own volume.
+        string holder = await Tool.RunAsync(["stat", "--dereference", "--format=%Hd:%Ld", node], token);
         string all = await Tool.RunAsync(["findmnt", "--raw", "--noheadings", "--output=MAJ:MIN,FSROOT,TARGET"], token);
-        return all.Split('\n').Distinct()
-            .Count(line => line.Split(' ') is [var number, var root, _] && (number == device || $"/dev{root}" == node));
+        return all.Split('\n').Distinct().Count(line =>
+            line.Split(' ') is [var number, var root, _] && (number == device || (number == holder && $"/dev{root}" == node)));
     }
 
     public static Task<string> GetDeviceNumberAsync(string node, CancellationToken token) =>

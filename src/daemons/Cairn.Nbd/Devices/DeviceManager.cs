@@ -118,7 +118,7 @@ internal sealed class DeviceManager(
     /// <param name="id">The volume's ID, or an empty string for any.</param>
     /// <exception cref="AttachException">The volume is not attached, or is in use.</exception>
     /// <exception cref="IOException">The kernel rejected the request.</exception>
-    public async Task DetachAsync(string volume, bool force, string id = "")
+    public async Task DetachAsync(string volume, bool force, string id = "", CancellationToken cancellationToken = default)
     {
         volume = ExportName.Parse(volume)?.ToString() ?? volume;
         (int Number, DeviceBackendId Backend)[] all =
@@ -138,6 +138,8 @@ internal sealed class DeviceManager(
         using (force ? null : await AttachedDevice.RunBlockingAsync(() => context.Driver.OpenExclusive(number, flush)).ConfigureAwait(false)
             ?? throw new AttachException(ErrorCode.VolumeMounted, $"volume {volume} is in use; unmount {links.GetLinkPath(backend)} first"))
         {
+            // The flush can outlast the caller, which may since have given the device to a new user.
+            cancellationToken.ThrowIfCancellationRequested();
             detached.Add(number);
             // Close our end of the socket first. The kernel may be blocked sending to it, and would wait forever.
             if (_served.TryRemove(number, out device))

@@ -15,7 +15,7 @@ internal sealed partial class HostVolumesService(DeviceManager devices, TimeProv
 
     public override Task<DetachReply> Detach(DetachRequest request, ServerCallContext context) => TranslateErrorsAsync(async () =>
     {
-        await devices.DetachAsync(request.Volume, request.Force, request.Id);
+        await devices.DetachAsync(request.Volume, request.Force, request.Id, context.CancellationToken);
         return new DetachReply();
     });
 
