@@ -271,6 +271,9 @@ def check_cluster():
     def install_with(**changes):
         install(values | {"cluster": values["cluster"] | changes}, "--wait", "--wait-for-jobs", "--timeout=15m")
 
+    def find_pod(app, node):
+        return get("pods", f"-lapp={app}", f"--field-selector=spec.nodeName={node}")[0]["metadata"]["name"]
+
     def get_quorum():
         return sorted(m["name"] for m in json.loads(cairn("mon", "stat", "-fjson"))["monitors"] if m["in_quorum"] and not m["joining"])
     monitors = values["cluster"]["monitors"]
@@ -295,12 +298,45 @@ def check_cluster():
     assert get_quorum() == ["n1", "n2", "n3"]
     ok("one monitor became three despite a wrong address, and the first was removed and added again")
 
+    for node in 1, 2, 3:
+        kube("on", node, "touch", "/var/lib/cairn-pods/hold")
+    kubectl("delete", "pod", "-lapp=cairn-mon")
+    wait("the monitors wait", lambda: kubectl("logs", "-lapp=cairn-mon", check=False).count("'hold'") == 3)
+    kubectl("exec", find_pod("cairn-mon", "n1"), "--", "sh", "-c",
+            "cairn-mon promote --id $NODE --conf /state/*/mon/cairn.conf --osd $ADDRESS:6801 --yes-i-really-mean-it")
+    for node in 1, 2, 3:
+        kube("on", node, "bash", "-c", f"cd /var/lib/cairn-pods; [ {node} = 1 ] || rm -r */mon/mon.*; rm hold")
+    install(values, "--no-hooks", "--wait", "--wait-for-jobs", "--timeout=15m")
+    assert get_quorum() == ["n1", "n2", "n3"]
+    ok("the quorum was restored from one monitor")
+
+    assert "failed" not in cairn("auth", "revoke", "client.osd-hosts")
+    kubectl("delete", "secret/cairn-host")
+    install_with()
+    wait("the new key is in use", lambda: all(is_ready(p) for p in get("pods", "-lapp in (cairn-mon, cairn-ok-to-stop)")))
+    ok("a revoked key was replaced")
+
     mistyped = values["cluster"]["disks"] | {"n1": [directory | {"path": "/var/lib/ods"}]}
     install(values | {"cluster": values["cluster"] | {"disks": mistyped}})
-    wait("the typo is reported", lambda: "no longer listed" in kubectl("logs", "-lapp=cairn-osd", "-cosd-0", check=False))
+    wait("the typo is reported", lambda: "on none of the disks" in kubectl("logs", "-lapp=cairn-osd", "-cosd-0", check=False))
     install_with()
     assert sum(len(host["osds"]) for host in json.loads(cairn("host", "ls", "-fjson"))) == 4
     ok("a mistyped directory created no OSD, and was corrected")
+
+    def restart_osds(node, script):
+        kube("on", node, "bash", "-c", script)
+        kubectl("delete", "pod", "-lapp=cairn-osd", f"--field-selector=spec.nodeName=n{node}")
+    osd = next(host["osds"][0] for host in json.loads(cairn("host", "ls", "-fjson")) if host["host"] == "n2")
+    cairn("osd", "replace", "--now", osd)
+    restart_osds(2, "rm -r /var/lib/osd")
+    assert "failed" not in cairn("wait", "osd", osd, "up") + cairn("wait", "clean")
+    restart_osds(2, "rm -r /var/lib/cairn-pods/*/osd.*")
+    wait("the key is missed", lambda: "waiting for the key" in kubectl("logs", "-lapp=cairn-osd", "-cosd-0", check=False))
+    key = kubectl("exec", "deploy/cairn-tools", "--", "sh", "-c",
+                  f"cd /tmp; cairn auth issue osd.{osd} --output-dir . >/dev/null && tar -c osd.{osd}.crt osd.{osd}.key")
+    kubectl("exec", "-i", find_pod("cairn-osd", "n2"), "--", "sh", "-c", f"tar -C /state/*/osd.{osd}/tls -x", text=key)
+    assert "failed" not in cairn("wait", "osd", osd, "up") + cairn("wait", "clean")
+    ok("a disk was replaced, and its OSD got a new key after the node had lost its state")
 
     def can_drain():
         return evict(wait("a guard runs", lambda: [p for p in get("pods", "-lapp=cairn-guard") if is_ready(p)])[0]["metadata"]["name"])

@@ -41,9 +41,10 @@ spec:
             - {name: MONITORS, value: "{{ range .Values.cluster.monitors }}{{ replace "." "-" .node }}={{ .address }} {{ end }}"}
             - {name: OPTIONS, value: "{{ range $name, $value := .Values.cluster.options }}{{ $name }} = {{ $value }}\n{{ end }}"}
 ---
-{{- if not (dig "status" "numberUnavailable" 0 (lookup "apps/v1" "DaemonSet" .Release.Namespace "cairn-osd")) }}
+{{- if and (lookup "v1" "ConfigMap" .Release.Namespace "cairn-cluster") (lookup "v1" "Secret" .Release.Namespace "cairn-host") }}
+{{- $unavailable := dig "status" "numberUnavailable" 0 (lookup "apps/v1" "DaemonSet" .Release.Namespace "cairn-osd") }}
 # Pods are replaced one at a time, each when the previous one is ready, and those that are not ready come first. Only the first replacement
-# of a ready pod needs this check.
+# of a ready pod needs a check.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -60,7 +61,12 @@ spec:
       containers:
         - name: check
           {{- include "cairn.image" . | nindent 10 }}
-          command: [cairn-pod, ok-to-restart]
+          command: [cairn-pod, ok-to-upgrade]
+          {{- $before := dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace "cairn-disks") }}
+          args: [{{ range keys $before }}{{ if not (hasKey $.Values.cluster.disks .) }}{{ quote . }}, {{ end }}{{ end }}]
+          env:
+            - {name: MONITORS, value: "{{ range .Values.cluster.monitors }}{{ replace "." "-" .node }} {{ end }}"}
+            - {name: RESTARTS_READY_POD, value: {{ not $unavailable | quote }}}
           volumeMounts: [{name: config, mountPath: /config}, {name: keys, mountPath: /keys}]
       volumes: [{name: config, configMap: {name: cairn-cluster}}, {name: keys, secret: {secretName: cairn-host}}]
 ---
