@@ -109,8 +109,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
             case RequestPgTemp s:
                 Epoch upFrom = process.UpFrom;
                 simCluster.Network.Send(
-                    simOsd.Address, Address.Monitor, () =>
-                        simCluster.Monitor.OnPgTempRequest(simOsd.Id, upFrom, pg.WithoutShard, s.Acting));
+                    simOsd.Address, Address.Monitor, () => simCluster.Monitor.OnPgTempRequest(simOsd.Id, upFrom, pg, s.Acting));
                 break;
             case RequestReservation s:
                 process.Reservations.Request(pg, s.Kind, s.Priority);
@@ -138,7 +137,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
                 break;
             case PgRemoved:
                 shard.CertificateValidator.OnRemoved(host);
-                process.StatsReporter?.Remove(pg.WithoutShard);
+                process.StatsReporter?.Remove(pg);
                 break;
             case PgEvent s:
                 simCluster.Coverage.Count("event", CoverageCounts.MaskNumbers(s.Text));

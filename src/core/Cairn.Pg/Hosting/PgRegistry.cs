@@ -58,8 +58,7 @@ public sealed class PgRegistry<THost>(
     /// <summary>Whether there is nothing to do until the next input.</summary>
     public bool IsIdle { get; private set; } = true;
 
-    /// <param name="pg">Without a shard, it refers to the primary of an erasure-coded PG.</param>
-    public THost? Find(PgId pg) => _pgs.GetValueOrDefault(_view?.FindPrimaryShard(pg) ?? pg);
+    public THost? Find(PgId pg) => _pgs.GetValueOrDefault(pg);
 
     /// <summary>Loads a stored PG when the OSD starts, at the map that <see cref="StoredPgIndex.GetLoadEpochs"/> chose.</summary>
     public void Load(PgId pg, OsdMap map) => EnqueueCreate(pg, _factory.FromStore(pg, map));
@@ -175,7 +174,7 @@ public sealed class PgRegistry<THost>(
 
         refusal = ClientAuthorizer.Authorize(_map, client, op);
         return refusal is not null ? RoutingResult.Undeliverable
-            : (found = Find(op.Pg)) is not null ? RoutingResult.Deliverable
+            : _pgs.TryGetValue(op.Pg, out found) ? RoutingResult.Deliverable
             : environment.Mapper(_map, op.Pg).ActingPrimary == environment.Whoami ? Defer(item) // The local PG is still being created.
             : RoutingResult.Undeliverable;
     }
@@ -252,7 +251,7 @@ public sealed class PgRegistry<THost>(
         foreach ((PgId pg, PgMapping mapping) in _view!.LocalPgs)
         {
             if (_map!.Pools[pg.Pool].CreatedIn == _map.Epoch && _advancer.CanAct && IsAbsent(pg)
-                && PeerId.FromSet(mapping.Acting, pg.Shard.IsValid).Contains(new PeerId(environment.Whoami, pg.Shard)))
+                && mapping.Acting.Contains(environment.Whoami))
             {
                 EnqueueCreate(pg, _factory.FromNewPool(pg, _map));
             }
@@ -268,7 +267,7 @@ public sealed class PgRegistry<THost>(
 
         _needsAbsentCheck = false;
         PgId[] absent = _advancer.CanAct
-            ? [.. _view!.LocalPgs.Where(m => LocalPgMapping.IsPrimary(m, environment.Whoami) && IsAbsent(m.Pg)).Select(static m => m.Pg)]
+            ? [.. _view!.LocalPgs.Where(m => m.Mapping.ActingPrimary == environment.Whoami && IsAbsent(m.Pg)).Select(static m => m.Pg)]
             : [];
         foreach (FetchMapHistory fetch in _absent.Update(_map!, absent))
         {

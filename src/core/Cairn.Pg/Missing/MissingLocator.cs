@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Backends;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Peering;
@@ -16,15 +17,16 @@ namespace Cairn.Pg.Missing;
 internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
 {
     /// <summary>The missing objects whose newest version no known peer has.</summary>
-    public IEnumerable<MissingItem> Unfound => pg.Backend.Unfound;
+    public IEnumerable<MissingItem> Unfound => pg.Missing.Items.Where(m => FindSource(m.Object, m.Need) is null);
 
     /// <summary>Finds a peer that has or might have the object, preferring the acting set. Returns null if there is none.</summary>
-    public PeerId? FindSource(ObjectId id, Eversion need) => pg.Backend.FindSource(id, need, mayGuess: true);
+    public OsdId? FindSource(ObjectId id, Eversion need) =>
+        ReplicatedBackend.FindRecoverySource(pg, id, need) ?? pg.Peers.All.FirstOrDefault(p => MightHaveObject(p, id, need))?.Osd;
 
     /// <summary>Queries the peers outside the acting set for their missing sets, if any objects are unfound.</summary>
     public void DiscoverUnfound()
     {
-        if (!Unfound.Any())
+        if (pg.Missing.IsEmpty || !Unfound.Any())
         {
             return;
         }
@@ -36,7 +38,7 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     }
 
     /// <returns>Whether the reply provided the peer's missing set.</returns>
-    public bool TryAddSource(PeerId from, PgLogReply message)
+    public bool TryAddSource(OsdId from, PgLogReply message)
     {
         if (!pg.Peers.TryGet(from, out Peer? peer) || peer.Missing is not null || !pg.CanRecoverFromLog(peer)
             || message.Info.LastUpdate < pg.Log.Tail)
@@ -49,7 +51,7 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     }
 
     /// <summary>Records that a peer does not have an object that it was believed to have.</summary>
-    public void RecordMissingOnPeer(PeerId osd, ObjectId id, Eversion version)
+    public void RecordMissingOnPeer(OsdId osd, ObjectId id, Eversion version)
     {
         if (!pg.Peers.TryGet(osd, out Peer? peer))
         {
@@ -70,7 +72,7 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     /// Whether another OSD may have the object. That includes peers outside the acting set that have not been queried yet.
     /// </summary>
     public bool MightExistOnPeer(ObjectId id, Eversion version) =>
-        pg.Backend.FindSource(id, version, mayGuess: false) is not null || pg.Peers.All.Any(NeedsMissingQuery);
+        ReplicatedBackend.FindRecoverySource(pg, id, version) is not null || pg.Peers.All.Any(NeedsMissingQuery);
 
     /// <summary>Marks the local copy as missing, regardless of what the store contains.</summary>
     public void MarkMissing(ObjectId id, Eversion need)
@@ -87,7 +89,7 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     /// backfilled again, still has its old objects, possibly the only copy of a version written by a primary that then failed. Versions are
     /// unique, so a copy with the right version is the right one.
     /// </summary>
-    public bool MightHaveObject(Peer peer, ObjectId id, Eversion need) =>
+    private bool MightHaveObject(Peer peer, ObjectId id, Eversion need) =>
         !peer.IsKnownAbsent(id, need)
         && (peer.Missing is null ? !peer.Info.IsEmpty && !pg.CanRecoverFromLog(peer) : !peer.Info.LastBackfill.Covers(id));
 

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Pg.Backends;
 using Cairn.Pg.Backfill;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Leases;
@@ -120,7 +121,7 @@ internal sealed class RecoveryCoordinator
 
     public void OnLocalRevoked() => _reservations.OnRevoked();
 
-    public void OnRemoteGranted(PeerId from) => _reservations.OnRemoteGranted(from);
+    public void OnRemoteGranted(OsdId from) => _reservations.OnRemoteGranted(from);
 
     public void OnRemoteRevoked() => _reservations.OnRevoked();
 
@@ -129,7 +130,7 @@ internal sealed class RecoveryCoordinator
     public void OnFullnessChanged() => ScheduleWork();
 
     /// <summary>Called when a stray reports to the primary. It may have unfound objects, but it is removed once the PG is clean.</summary>
-    public void OnStrayNotify(PeerId osd)
+    public void OnStrayNotify(OsdId osd)
     {
         if (_pg.IsClean)
         {
@@ -141,7 +142,7 @@ internal sealed class RecoveryCoordinator
         }
     }
 
-    public void OnLogReply(PeerId from, PgLogReply message)
+    public void OnLogReply(OsdId from, PgLogReply message)
     {
         if (_missingLocator.TryAddSource(from, message))
         {
@@ -155,7 +156,7 @@ internal sealed class RecoveryCoordinator
     /// </summary>
     public bool CanWrite(ObjectId id)
     {
-        return !_recoveryManager.BlocksWrites(id) && _pg.Backend.CanWriteDegraded(id) && !_backfills.IsBackfilling(id)
+        return !_recoveryManager.BlocksWrites(id) && ReplicatedBackend.CanWriteDegraded(_pg, id) && !_backfills.IsBackfilling(id)
             && !_scrub.BlocksWrite(id);
     }
 
@@ -239,7 +240,7 @@ internal sealed class RecoveryCoordinator
         if (_backfills.IsNeeded)
         {
             bool held = paused || _pg.Map.Flags.HasFlag(OsdMapFlags.NoBackfill)
-                || (_pg.Map.Flags.HasFlag(OsdMapFlags.NoRebalance) && _pg.Interval.ActingCount >= _pg.Pool.Size);
+                || (_pg.Map.Flags.HasFlag(OsdMapFlags.NoRebalance) && _pg.Interval.Acting.Length >= _pg.Pool.Size);
             return held ? RecoveryPhase.None : RecoveryPhase.Backfill;
         }
 
@@ -252,7 +253,7 @@ internal sealed class RecoveryCoordinator
         int priority = IsForced ? ReservationPriority.Forced
             : !_pg.HasMinSize ? ReservationPriority.Inactive
             : !isBackfill ? ReservationPriority.Recovery
-            : _pg.Interval.ActingCount < _pg.Pool.Size ? ReservationPriority.DegradedBackfill : ReservationPriority.Backfill;
+            : _pg.Interval.Acting.Length < _pg.Pool.Size ? ReservationPriority.DegradedBackfill : ReservationPriority.Backfill;
         _reservations.Request(
             priority,
             isBackfill,

@@ -40,9 +40,7 @@ internal static class PgSplitter
             bool BelongsToChild(ObjectId id) => ObjectHash.StableMod(id.Hash, pgNum, mask) == child.Seed;
             PgCore core = CreateChild(parent, child, BelongsToChild, count, bytes);
             cores.Add(core);
-            StoreTransaction childTransaction = BuildChildTransaction(parent, core);
-            parent.Backend.SplitOut(core.Backend, BelongsToChild, childTransaction, move);
-            parent.Durability.PersistToChild(childTransaction, child, () =>
+            parent.Durability.PersistToChild(BuildChildTransaction(parent, core), child, () =>
             {
                 if (--unstored == 0)
                 {

@@ -26,7 +26,7 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
     private int _fullnessRepeats;
     private long _reportedAtMs;
 
-    public void OnRepOp(PeerId from, RepOp message)
+    public void OnRepOp(OsdId from, RepOp message)
     {
         if (pg.State is not ReplicaActive || from != pg.Interval.Primary)
         {
@@ -55,10 +55,9 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
         Invariant.Require(!message.LogOnly || isDeferred,
             $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica");
         var transaction = new StoreTransaction();
-        pg.Backend.BeginWrite(transaction);
-        if (entry.Kind != LogEntryKind.LostRevert) // A revert refers to the primary's copy, which may differ from the local one.
+        if (entry.Kind != LogEntryKind.LostRevert)
         {
-            pg.Backend.AddWrite(transaction, entry, message.Transaction);
+            transaction.Append(message.Transaction); // A revert refers to the primary's copy, which may differ from the local one.
         }
 
         if (pg.LastBackfill.IsComplete)

@@ -67,7 +67,7 @@ internal static class DfReplyBuilder
             Objects = sum.Objects,
             Bytes = sum.Bytes,
             SnapshotBytes = sum.SnapshotBytes,
-            UsedBytes = sum.Bytes * (ulong)pool.Size / (ulong)Math.Max(1, pool.DataShards),
+            UsedBytes = sum.Bytes * (ulong)pool.Size,
             AvailableBytes = PoolCapacityEstimator.GetAvailableBytes(map, stats, pgs) ?? 0,
             Pgs = sum.Pgs,
             ReadOpsPerSecond = rates?.ReadOps.GetRate(nowMs) ?? 0,
