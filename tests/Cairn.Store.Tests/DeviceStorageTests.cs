@@ -108,6 +108,20 @@ public sealed class DeviceStorageTests
         ErrorAssert.Is(ErrorCode.NotEmpty, refused);
     }
 
+    /// <summary>Root may run mkfs in a directory that belongs to the OSD's user.</summary>
+    [Fact]
+    public void A_block_file_is_private_and_is_never_created_through_a_symlink()
+    {
+        using var victim = new TestDevice(4096);
+        Directory.CreateDirectory(victim.Directory);
+        File.CreateSymbolicLink(Path.Combine(victim.Directory, "block.new"), victim.Device);
+
+        ObjectStore.Create(victim.Directory, TemporaryStore.Identity, TemporaryStore.Small with { SeparateFiles = false });
+
+        Assert.Equal(4096, new FileInfo(victim.Device).Length);
+        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(Path.Combine(victim.Directory, "block")));
+    }
+
     [Fact]
     public async Task A_device_cannot_be_opened_or_formatted_twice()
     {

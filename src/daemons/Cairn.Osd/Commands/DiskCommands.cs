@@ -64,12 +64,13 @@ internal static class DiskCommands
     public static Command CreateIdentifyCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
     {
         Argument<string> store = new("store") { Description = "Block device, or the file 'block' in the data directory of an OSD." };
-        Command identify = new("identify", "Print the ID of the OSD of this cluster that a store belongs to.") { store, conf };
+        Option<bool> uuid = new("--uuid") { Description = "Print the UUID instead. Unlike the ID, it is not reused for a replacement." };
+        Command identify = new("identify", "Print the ID of the OSD of this cluster that a store belongs to.") { store, conf, uuid };
         identify.SetAction((parsed, _) => guard(() =>
         {
             (string path, Guid fsid) = (parsed.GetRequiredValue(store), KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid);
             Console.WriteLine(DiskTool.Inspect(KernelPath.ResolveParents(path)).Owner is { } owner && owner.Fsid == fsid
-                ? owner.OsdId
+                ? parsed.GetValue(uuid) ? $"{owner.OsdUuid}" : $"{owner.OsdId}"
                 : throw new OsdStartException(ErrorCode.NotFound, $"{path} contains no OSD of cluster {fsid}"));
             return Task.FromResult(0);
         }));
