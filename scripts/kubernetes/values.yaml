@@ -47,8 +47,9 @@ cluster:
   enabled: false
   # An odd number of monitors, each with its node's name and IP address: [{node: a, address: 10.0.0.1}]
   monitors: []
-  # The disks of each node: empty block devices, or empty directories with the size of their store.
-  #   a: [{path: /dev/disk/by-id/nvme-1234}, {path: /srv/cairn, size: 100GiB}]
+  # The disks of each node: empty block devices, or empty directories with the size of their store, which cannot be changed later.
+  # A directory must exist, and must not be a mount point itself, so that it is missing while its file system is not mounted.
+  #   a: [{path: /dev/disk/by-id/nvme-1234}, {path: /mnt/ssd/cairn, size: 100GiB}]
   disks: {}
   # The number of replicas in the pools that the chart creates.
   replicas: 3

@@ -60,8 +60,8 @@ FIO = ("cd /data; while fio --name=f --size=4m --rw=randwrite --direct=1 --verif
        "do echo pass; done; echo failed; sleep inf")
 
 
-def install(values, *arguments):
-    helm("upgrade", "--install", "cairn", CHART, "-f-", *arguments, text=json.dumps(values))
+def install(values, *arguments, **options):
+    return helm("upgrade", "--install", "cairn", CHART, "-f-", *arguments, text=json.dumps(values), **options)
 
 
 def claim(name, file_system, size="1Gi", **annotations):
@@ -263,6 +263,8 @@ def check_cluster():
     subprocess.run(["truncate", "-s", "4G", D / "disk"], check=True)
     device = kube("on", 3, "bash", "-c", f"d=$(losetup -f --show {D}/disk); setsid -f sleep inf <$d &>/dev/null; losetup -d $d; echo $d")
     directory = {"path": "/var/lib/osd", "size": "4GiB"}
+    for node in 1, 2, 3:
+        kube("on", node, "mkdir", "/var/lib/osd", "/var/lib/ods")
     values = VALUES | {"cluster": {
         "enabled": True, "monitors": [{"node": f"n{n}", "address": f"10.99.0.{n}"} for n in (1, 2, 3)],
         "disks": {"n1": [directory], "n2": [directory], "n3": [{"path": device}, directory]},
@@ -285,6 +287,7 @@ def check_cluster():
     wait_for_commits("inner")
     assert "ceph_" in kube("in", "curl", "-s", "10.99.0.1:9283/metrics")
     kube("in", "curl", "-sf", "10.99.0.3:9291/metrics")
+    assert kube("on", 1, "stat", "-c%a", "/var/lib/osd", "/var/lib/osd/block").split() == ["700", "600"]
     ok(f"Cairn runs in pods: {cairn('health')}")
 
     install(values | {"cluster": values["cluster"] | {"monitors": [*monitors[:2], {"node": "n3", "address": "10.99.0.33"}]}})
@@ -302,8 +305,8 @@ def check_cluster():
         kube("on", node, "touch", "/var/lib/cairn-pods/hold")
     kubectl("delete", "pod", "-lapp=cairn-mon")
     wait("the monitors wait", lambda: kubectl("logs", "-lapp=cairn-mon", check=False).count("'hold'") == 3)
-    kubectl("exec", find_pod("cairn-mon", "n1"), "--", "sh", "-c",
-            "cairn-mon promote --id $NODE --conf /state/*/mon/cairn.conf --osd $ADDRESS:6801 --yes-i-really-mean-it")
+    kubectl("exec", find_pod("cairn-mon", "n1"), "--", "bash", "-c",
+            "cairn-mon promote --id ${NODE//./-} --conf /state/*/mon/cairn.conf --osd $ADDRESS:6801 --yes-i-really-mean-it")
     for node in 1, 2, 3:
         kube("on", node, "bash", "-c", f"cd /var/lib/cairn-pods; [ {node} = 1 ] || rm -r */mon/mon.*; rm hold")
     install(values, "--no-hooks", "--wait", "--wait-for-jobs", "--timeout=15m")
@@ -323,12 +326,17 @@ def check_cluster():
     assert sum(len(host["osds"]) for host in json.loads(cairn("host", "ls", "-fjson"))) == 4
     ok("a mistyped directory created no OSD, and was corrected")
 
+    for disks, nodes in ({"n1": [], "n2": [directory], "n3": [directory]}, "n1 n3"), ({"n1": [directory]}, "n2 n3"):
+        assert "failed" in install(values | {"cluster": values["cluster"] | {"disks": disks}}, check=False)
+        assert f"for the unlisted ones first: {nodes}" in kubectl("logs", "job/cairn-ok-to-upgrade")
+    ok("upgrades that leave out disks or nodes were refused")
+
     def restart_osds(node, script):
         kube("on", node, "bash", "-c", script)
         kubectl("delete", "pod", "-lapp=cairn-osd", f"--field-selector=spec.nodeName=n{node}")
     osd = next(host["osds"][0] for host in json.loads(cairn("host", "ls", "-fjson")) if host["host"] == "n2")
     cairn("osd", "replace", "--now", osd)
-    restart_osds(2, "rm -r /var/lib/osd")
+    restart_osds(2, "rm -r /var/lib/osd/*")
     assert "failed" not in cairn("wait", "osd", osd, "up") + cairn("wait", "clean")
     restart_osds(2, "rm -r /var/lib/cairn-pods/*/osd.*")
     wait("the key is missed", lambda: "waiting for the key" in kubectl("logs", "-lapp=cairn-osd", "-cosd-0", check=False))

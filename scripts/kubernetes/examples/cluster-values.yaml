@@ -8,4 +8,4 @@ cluster:
   disks:
     n1: [{path: /dev/disk/by-id/nvme-1}, {path: /dev/disk/by-id/nvme-2}]
     n2: [{path: /dev/disk/by-id/nvme-3}, {path: /dev/disk/by-id/nvme-4}]
-    n3: [{path: /srv/cairn, size: 900GiB}]
+    n3: [{path: /mnt/ssd/cairn, size: 900GiB}] # An existing, empty directory below a mount point.

@@ -62,8 +62,11 @@ spec:
         - name: check
           {{- include "cairn.image" . | nindent 10 }}
           command: [cairn-pod, ok-to-upgrade]
-          {{- $before := dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace "cairn-disks") }}
-          args: [{{ range keys $before }}{{ if not (hasKey $.Values.cluster.disks .) }}{{ quote . }}, {{ end }}{{ end }}]
+          {{- $disks := dict }}
+          {{- range keys (dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace "cairn-disks")) .Values.cluster.disks }}
+          {{- $_ := set $disks . (get $.Values.cluster.disks . | default list | len) }}
+          {{- end }}
+          args: [{{ toJson $disks | quote }}]
           env:
             - {name: MONITORS, value: "{{ range .Values.cluster.monitors }}{{ replace "." "-" .node }} {{ end }}"}
             - {name: RESTARTS_READY_POD, value: {{ not $unavailable | quote }}}
