@@ -200,7 +200,7 @@ internal static class BlockStorageFactory
     /// </summary>
     private static DeviceStorage CreateInFile(string file, long capacity)
     {
-        File.Delete(file); // An interrupted mkfs leaves the file. Whoever owns the directory could have left a symlink instead.
+        File.Delete(file); // An interrupted mkfs leaves the file. The owner of the directory could have left a symlink instead.
         const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
         FileStreamOptions creation = new() { Mode = FileMode.CreateNew, Access = FileAccess.Write, UnixCreateMode = OwnerOnly };
         using (FileStream stream = new(file, creation))
