@@ -331,11 +331,22 @@ def check_cluster():
         assert f"for the unlisted ones first: {nodes}" in kubectl("logs", "job/cairn-ok-to-upgrade")
     ok("upgrades that leave out disks or nodes were refused")
 
+    for node in "n1", "n2":
+        kubectl("exec", find_pod("cairn-osd", node), "-cosd-0", "--", "sh", "-c", "mkdir /tmp/kept; mv /tmp/ready /tmp/osd /tmp/kept")
+    wait("two pods are not ready", lambda: sum(map(is_ready, get("pods", "-lapp=cairn-osd"))) == 1)
+    assert "failed" in install(values, check=False)
+    assert "would be restarted together" in kubectl("logs", "job/cairn-ok-to-upgrade")
+    for node in "n1", "n2":
+        kubectl("exec", find_pod("cairn-osd", node), "-cosd-0", "--", "sh", "-c", "mv /tmp/kept/* /tmp")
+    wait("all pods are ready", lambda: all(map(is_ready, get("pods", "-lapp=cairn-osd"))))
+    ok("an upgrade that would restart two nodes together was refused")
+
     def restart_osds(node, script):
         kube("on", node, "bash", "-c", script)
         kubectl("delete", "pod", "-lapp=cairn-osd", f"--field-selector=spec.nodeName=n{node}")
     osd = next(host["osds"][0] for host in json.loads(cairn("host", "ls", "-fjson")) if host["host"] == "n2")
     cairn("osd", "replace", "--now", osd)
+    wait("the former disk is idle", lambda: "holds a former" in kubectl("logs", "-lapp=cairn-osd", "-cosd-0", check=False))
     restart_osds(2, "rm -r /var/lib/osd/*")
     assert "failed" not in cairn("wait", "osd", osd, "up") + cairn("wait", "clean")
     restart_osds(2, "rm -r /var/lib/cairn-pods/*/osd.*")

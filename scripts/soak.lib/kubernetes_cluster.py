@@ -81,7 +81,10 @@ class Sidecars(threading.Thread):
 
     def run(self):
         while not self.stopping.wait(1):
-            items = get("pvc,pv,volumeattachments,csinodes")
+            try:
+                items = get("pvc,pv,volumeattachments,csinodes")
+            except AssertionError:  # The API server is busy, or the soak has ended.
+                continue
             self.named = {(item["kind"], item["metadata"]["name"]): item for item in items}
             for item in items:
                 try:

@@ -42,9 +42,14 @@ spec:
             - {name: OPTIONS, value: "{{ range $name, $value := .Values.cluster.options }}{{ $name }} = {{ $value }}\n{{ end }}"}
 ---
 {{- if and (lookup "v1" "ConfigMap" .Release.Namespace "cairn-cluster") (lookup "v1" "Secret" .Release.Namespace "cairn-host") }}
-{{- $unavailable := dig "status" "numberUnavailable" 0 (lookup "apps/v1" "DaemonSet" .Release.Namespace "cairn-osd") }}
-# Pods are replaced one at a time, each when the previous one is ready, and those that are not ready come first. Only the first replacement
-# of a ready pod needs a check.
+{{- $unready := list }}
+{{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
+{{- if eq (dig "metadata" "labels" "app" "" .) "cairn-osd" }}
+{{- $ready := false }}
+{{- range dig "status" "conditions" list . }}{{ $ready = or $ready (and (eq .type "Ready") (eq .status "True")) }}{{ end }}
+{{- if not $ready }}{{ $unready = append $unready (dig "spec" "nodeName" "-" .) }}{{ end }}
+{{- end }}
+{{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -69,7 +74,7 @@ spec:
           args: [{{ toJson $disks | quote }}]
           env:
             - {name: MONITORS, value: "{{ range .Values.cluster.monitors }}{{ replace "." "-" .node }} {{ end }}"}
-            - {name: RESTARTS_READY_POD, value: {{ not $unavailable | quote }}}
+            - {name: UNREADY_NODES, value: {{ join " " $unready | quote }}}
           volumeMounts: [{name: config, mountPath: /config}, {name: keys, mountPath: /keys}]
       volumes: [{name: config, configMap: {name: cairn-cluster}}, {name: keys, secret: {secretName: cairn-host}}]
 ---
