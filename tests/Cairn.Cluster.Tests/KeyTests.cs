@@ -21,6 +21,24 @@ namespace Cairn.Cluster.Tests;
 public sealed class KeyTests
 {
     [Fact]
+    public async Task A_host_joins_without_the_key_of_an_OSD_that_has_come_back()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);
+        await cluster.DevAsync("kill", "osd.0", "osd.1");
+        await cluster.CairnAsync("osd", "down", "0", "1", "--force");
+        string added = await cluster.CairnAsync("host", "add", "other", "--osd", "0", "--osd", "1");
+        await cluster.DevAsync("start", "osd.1");
+        await cluster.CairnAsync("wait", "osd", "1", "up");
+
+        string conf = Path.Combine(cluster.DataDirectory, "host", "cairn.conf");
+        JoinResult joined = await AuthAdmin.JoinAsync(added.Split("<<<")[1].Trim(), conf);
+        Assert.Equal(["osd.0"], joined.Daemons);
+        Assert.Equal(
+            ["ca.crt", "client.other.crt", "client.other.key", "osd.0.crt", "osd.0.key"],
+            Directory.GetFiles(joined.TlsDirectory).Select(Path.GetFileName).Order());
+    }
+
+    [Fact]
     public async Task Keys_are_revoked_immediately_and_a_token_can_be_redeemed_only_once()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);

@@ -66,11 +66,11 @@ internal static class JoinTokens
     public static async Task<JoinResult> JoinAsync(string text, string configFile, string? expected, CancellationToken cancellationToken)
     {
         Token token = ParseToken(text);
-        EntityName[] entities = [.. GetClaims(token).Select(GetEntity)];
-        if (expected is not null && expected != $"{entities[0]}")
+        EntityName entity = GetEntity(token.Claim);
+        if (expected is not null && expected != $"{entity}")
         {
             throw new AdminException(
-                ErrorCode.TokenInvalid, $"this token is for {entities[0]}, not for {expected}; it has not been used, and is still valid");
+                ErrorCode.TokenInvalid, $"this token is for {entity}, not for {expected}; it has not been used, and is still valid");
         }
 
         Guid fsid = new(token.Fsid.Span, bigEndian: true);
@@ -81,7 +81,7 @@ internal static class JoinTokens
             PemFile.Replace(path, FormatConfigFile(token, fsid), isSecret: false);
         }
 
-        CairnConfig config = KnownOptions.LoadConfig(path, $"{entities[0]}");
+        CairnConfig config = KnownOptions.LoadConfig(path, $"{entity}");
         if (config.Fsid != fsid)
         {
             throw new AdminException(
@@ -89,13 +89,16 @@ internal static class JoinTokens
                 $"{path} belongs to cluster {config.Fsid}, but the token is for cluster {fsid}; use --conf to specify another file");
         }
 
-        await RedeemAsync(token, config.TlsDirectory, TimeProvider.System, cancellationToken);
-        return new JoinResult($"{config.Entity}", config.TlsDirectory, [.. entities.Skip(1).Select(static e => $"{e}")]);
+        List<EntityName> redeemed = await RedeemAsync(token, config.TlsDirectory, TimeProvider.System, cancellationToken);
+        return new JoinResult($"{config.Entity}", config.TlsDirectory, [.. redeemed.SkipLast(1).Select(static e => $"{e}")]);
     }
 
     /// <summary>Redeems a token, and writes the keys, their certificates and ca.crt to the directory.</summary>
-    public static async Task RedeemAsync(Token token, string directory, TimeProvider time, CancellationToken cancellationToken)
+    /// <returns>The entities that have new keys. The token's own is the last.</returns>
+    public static async Task<List<EntityName>> RedeemAsync(
+        Token token, string directory, TimeProvider time, CancellationToken cancellationToken)
     {
+        List<EntityName> redeemed = [];
         string GetPendingPath(ByteString claim) => Path.Combine(directory, $"{GetEntity(claim)}.pending");
         Directory.CreateDirectory(directory);
 
@@ -114,13 +117,22 @@ internal static class JoinTokens
                 PemFile.Replace(GetPendingPath(claim), key.ExportPkcs8PrivateKeyPem(), isSecret: true);
             }
 
-            (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(
-                new Token(token) { Claim = claim }, new PublicKey(key), time, cancellationToken);
-            PemFile.WriteTrustedCas(directory, trustedCas);
-            PemFile.WriteIdentity(directory, GetEntity(claim), key, certificate);
+            try
+            {
+                (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(
+                    new Token(token) { Claim = claim }, new PublicKey(key), time, cancellationToken);
+                PemFile.WriteTrustedCas(directory, trustedCas);
+                PemFile.WriteIdentity(directory, GetEntity(claim), key, certificate);
+                redeemed.Add(GetEntity(claim));
+            }
+            catch (MonitorException e) when (e.Code == ErrorCode.InUse && claim != token.Claim)
+            {
+                // The OSD was only restarting when the token was created, so it has not lost its key.
+            }
         }
 
         Array.ForEach(GetClaims(token), claim => File.Delete(GetPendingPath(claim)));
+        return redeemed;
     }
 
     private static Token ParseToken(string text)

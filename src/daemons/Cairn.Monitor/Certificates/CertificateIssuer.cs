@@ -110,7 +110,9 @@ internal sealed class CertificateIssuer(
             if (result.Status != CommandStatus.Ok || result.RedeemedEntity != claim.Entity
                 || !EntityName.TryParse(claim.Entity, out EntityName name))
             {
-                throw CreateDeniedException(ErrorCode.TokenInvalid, result.Status == CommandStatus.Ok ? "unknown token" : result.Message);
+                throw CreateDeniedException(
+                    result.Code == ErrorCode.InUse ? ErrorCode.InUse : ErrorCode.TokenInvalid,
+                    result.Status == CommandStatus.Ok ? "unknown token" : result.Message);
             }
 
             return CreateReply(ca.Sign(new Credential(name, result.Generation), key, claim.Hosts, time), trustedCas);
