@@ -140,6 +140,16 @@ public sealed class HealthTests
         Assert.Equal(["OSD_FULL"], Codes(Evaluate(world)));
     }
 
+    [Fact]
+    public void An_OSD_whose_file_system_leaves_it_no_capacity_is_full()
+    {
+        World world = CreateHealthyCluster();
+        OsdStat stat = Stat(world, 0, used: 0);
+        (stat.CapacityBytes, stat.AvailableBytes, stat.Full) = (0, 0, true);
+        _stats.Record(world.Map, stat, [], world.NowMs);
+        Assert.Equal(["OSD_FULL"], Codes(Evaluate(world)));
+    }
+
     [Theory]
     [InlineData(20, false)] // Less than eight times slower.
     [InlineData(60, true)]

@@ -72,7 +72,7 @@ internal static class OsdHealth
         List<string> nearfull = [], backfillfull = [], full = [];
         foreach (OsdStat stat in input.Stats.Osds)
         {
-            if (stat.CapacityBytes == 0 || !input.Map.IsUp(new OsdId(stat.Osd)))
+            if (stat is { CapacityBytes: 0, Full: false } || !input.Map.IsUp(new OsdId(stat.Osd)))
             {
                 continue;
             }
@@ -82,7 +82,9 @@ internal static class OsdHealth
                 : used >= input.Map.BackfillfullRatio ? backfillfull
                 : used >= input.Map.NearfullRatio ? nearfull
                 : null;
-            list?.Add(string.Create(CultureInfo.InvariantCulture, $"osd.{stat.Osd} is {used:P0} full"));
+            list?.Add(stat.CapacityBytes == 0
+                ? $"osd.{stat.Osd} has no capacity; free space in the file system of its store, or create it with a smaller osd_store_size"
+                : string.Create(CultureInfo.InvariantCulture, $"osd.{stat.Osd} is {used:P0} full"));
         }
 
         checks.AddIfAny("OSD_FULL", HealthSeverity.HealthErr, full, n => $"{n} full osd(s)");
