@@ -1,0 +1,37 @@
+using Cairn.Cluster.Tests.Harness;
+
+namespace Cairn.Cluster.Tests.Csi;
+
+/// <summary>Tests the entry point of the chart's OSD containers. The scenarios are in the script <c>pods</c>.</summary>
+public sealed class PodTests
+{
+    [Fact]
+    public Task An_interrupted_creation_never_gives_two_disks_one_UUID() => RunAsync("interrupted_creation");
+
+    [Fact]
+    public Task A_missing_disk_is_not_replaced_by_an_empty_one() => RunAsync("missing_disk");
+
+    [Fact]
+    public Task A_size_that_exceeds_the_file_system_is_refused() => RunAsync("oversized_directory");
+
+    [Fact]
+    public Task Pods_that_an_upgrade_restarts_together_are_checked_together() => RunAsync("upgrade");
+
+    private static async Task RunAsync(string scenario)
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "creating containers requires root");
+        string scripts = Path.Combine(AppContext.BaseDirectory, "Csi");
+        DirectoryInfo work = Directory.CreateTempSubdirectory("cairn-pods-");
+        try
+        {
+            (await CairnExecutable.RunAsync(
+                Path.Combine(scripts, "pods"),
+                [Path.GetDirectoryName(CairnExecutable.GetPath("cairn"))!, Path.Combine(scripts, "cairn-pod"), work.FullName, scenario]))
+                .EnsureSuccess();
+        }
+        finally
+        {
+            work.Delete(recursive: true);
+        }
+    }
+}
