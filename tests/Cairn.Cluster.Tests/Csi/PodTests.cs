@@ -17,6 +17,9 @@ public sealed class PodTests
     [Fact]
     public Task Pods_that_an_upgrade_restarts_together_are_checked_together() => RunAsync("upgrade");
 
+    [Fact]
+    public Task An_invalid_option_is_refused_before_an_upgrade() => RunAsync("invalid_option");
+
     private static async Task RunAsync(string scenario)
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "creating containers requires root");
