@@ -346,7 +346,7 @@ def check_cluster():
         kubectl("delete", "pod", "-lapp=cairn-osd", f"--field-selector=spec.nodeName=n{node}")
     osd = next(host["osds"][0] for host in json.loads(cairn("host", "ls", "-fjson")) if host["host"] == "n2")
     cairn("osd", "replace", "--now", osd)
-    wait("the former disk is idle", lambda: "holds a former" in kubectl("logs", "-lapp=cairn-osd", "-cosd-0", check=False))
+    wait("the former disk is idle", lambda: "have replaced" in kubectl("logs", "-lapp=cairn-osd", "-cosd-0", check=False))
     restart_osds(2, "rm -r /var/lib/osd/*")
     assert "failed" not in cairn("wait", "osd", osd, "up") + cairn("wait", "clean")
     restart_osds(2, "rm -r /var/lib/cairn-pods/*/osd.*")

@@ -12,6 +12,9 @@ public sealed class PodTests
     public Task A_missing_disk_is_not_replaced_by_an_empty_one() => RunAsync("missing_disk");
 
     [Fact]
+    public Task An_OSD_that_the_monitors_do_not_know_runs_and_keeps_its_pod_ready() => RunAsync("removed_osd");
+
+    [Fact]
     public Task A_size_that_exceeds_the_file_system_is_refused() => RunAsync("oversized_directory");
 
     [Fact]
@@ -19,6 +22,9 @@ public sealed class PodTests
 
     [Fact]
     public Task An_invalid_option_is_refused_before_an_upgrade() => RunAsync("invalid_option");
+
+    [Fact]
+    public Task A_daemon_without_metrics_passes_the_liveness_probe() => RunAsync("without_metrics");
 
     private static async Task RunAsync(string scenario)
     {
