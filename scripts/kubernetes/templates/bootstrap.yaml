@@ -49,10 +49,11 @@ spec:
 {{- if and (lookup "v1" "ConfigMap" .Release.Namespace "cairn-cluster") (lookup "v1" "Secret" .Release.Namespace "cairn-host") }}
 {{- $unready := list }}
 {{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
-{{- if eq (dig "metadata" "labels" "app" "" .) "cairn-osd" }}
+{{- /* The pod of a node that is no longer listed has no successor for the upgrade to wait for. */}}
+{{- if and (eq (dig "metadata" "labels" "app" "" .) "cairn-osd") (hasKey $.Values.cluster.disks (dig "spec" "nodeName" "" .)) }}
 {{- $ready := false }}
 {{- range dig "status" "conditions" list . }}{{ $ready = or $ready (and (eq .type "Ready") (eq .status "True")) }}{{ end }}
-{{- if not $ready }}{{ $unready = append $unready (dig "spec" "nodeName" "-" .) }}{{ end }}
+{{- if not $ready }}{{ $unready = append $unready .spec.nodeName }}{{ end }}
 {{- end }}
 {{- end }}
 apiVersion: batch/v1
