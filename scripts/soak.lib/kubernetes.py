@@ -301,7 +301,13 @@ def check_cluster():
     assert get_quorum() == ["n1", "n2", "n3"]
     ok("one monitor became three despite a wrong address, and the first was removed and added again")
 
-    for node in 1, 2, 3:
+    kube("on", 3, "touch", "/var/lib/cairn-pods/hold")
+    kubectl("delete", "pod", find_pod("cairn-mon", "n3"))
+    wait("a monitor is down", lambda: get_quorum() == ["n1", "n2"])
+    assert "failed" in install(values, check=False) and "quorum" in kubectl("logs", "job/cairn-ok-to-upgrade")
+    ok("an upgrade without a spare monitor was refused")
+
+    for node in 1, 2:
         kube("on", node, "touch", "/var/lib/cairn-pods/hold")
     kubectl("delete", "pod", "-lapp=cairn-mon")
     wait("the monitors wait", lambda: kubectl("logs", "-lapp=cairn-mon", check=False).count("'hold'") == 3)

@@ -29,3 +29,10 @@ affinity:
 
 {{- define "cairn.hasSnapshots" }}{{ if .Capabilities.APIVersions.Has "snapshot.storage.k8s.io/v1" }}yes{{ end }}{{ end }}
 {{- define "cairn.hasGroupSnapshots" }}{{ if .Capabilities.APIVersions.Has "groupsnapshot.storage.k8s.io/v1beta2" }}yes{{ end }}{{ end }}
+
+{{/* Helm would print a large number with an exponent. */}}
+{{- define "cairn.scalar" }}{{ if kindIs "float64" . }}{{ toJson . }}{{ else }}{{ . }}{{ end }}{{ end }}
+
+{{- define "cairn.options" -}}
+- {name: OPTIONS, value: "{{ range $name, $value := .Values.cluster.options }}{{ $name }} = {{ include "cairn.scalar" $value }}\n{{ end }}"}
+{{- end }}

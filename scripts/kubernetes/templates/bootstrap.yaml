@@ -1,9 +1,4 @@
 {{- if .Values.cluster.enabled }}
-{{- $options := "" }}
-{{- /* Helm would print a large number with an exponent. */}}
-{{- range $name, $value := .Values.cluster.options }}
-{{- $options = printf "%s%s = %v\n" $options $name (kindIs "float64" $value | ternary (toJson $value) $value) }}
-{{- end }}
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: cairn-bootstrap}
@@ -44,7 +39,7 @@ spec:
             - {name: POOLS, value: {{ join " " .Values.driver.pools | quote }}}
             - {name: REPLICAS, value: {{ quote .Values.cluster.replicas }}}
             - {name: MONITORS, value: "{{ range .Values.cluster.monitors }}{{ replace "." "-" .node }}={{ .address }} {{ end }}"}
-            - {name: OPTIONS, value: {{ quote $options }}}
+            {{- include "cairn.options" . | nindent 12 }}
 ---
 {{- if and (lookup "v1" "ConfigMap" .Release.Namespace "cairn-cluster") (lookup "v1" "Secret" .Release.Namespace "cairn-host") }}
 {{- $unready := list }}
@@ -80,7 +75,7 @@ spec:
           args: [{{ toJson $disks | quote }}]
           env:
             - {name: MONITORS, value: "{{ range .Values.cluster.monitors }}{{ replace "." "-" .node }} {{ end }}"}
-            - {name: OPTIONS, value: {{ quote $options }}}
+            {{- include "cairn.options" . | nindent 12 }}
             - {name: UNREADY_NODES, value: {{ join " " $unready | quote }}}
           volumeMounts: [{name: config, mountPath: /config}, {name: keys, mountPath: /keys}]
       volumes: [{name: config, configMap: {name: cairn-cluster}}, {name: keys, secret: {secretName: cairn-host}}]

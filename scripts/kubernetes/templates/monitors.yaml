@@ -10,7 +10,7 @@ spec:
   template:
     metadata:
       labels: {app: cairn-mon, cairn.storage/metrics: "true"}
-      annotations: {cairn.storage/options: {{ list .Values.cluster.options .Values.cluster.monitors | toJson | sha256sum }}}
+      annotations: {cairn.storage/monitors: {{ .Values.cluster.monitors | toJson | sha256sum }}}
     spec:
       {{- include "cairn.hostPod" . | nindent 6 }}
       {{- include "cairn.onNodes" $nodes | nindent 6 }}
@@ -19,7 +19,9 @@ spec:
         - name: mon
           {{- include "cairn.image" . | nindent 10 }}
           command: [cairn-pod, mon]
-          env: {{- include "cairn.env" . | nindent 12 }}
+          env:
+            {{- include "cairn.env" . | nindent 12 }}
+            {{- include "cairn.options" . | nindent 12 }}
           ports: [{name: metrics, containerPort: 9283}]
           resources: {{ toJson .Values.cluster.monResources }}
           readinessProbe: {exec: {command: [cairn-pod, probe-mon]}, timeoutSeconds: 10, periodSeconds: 5}

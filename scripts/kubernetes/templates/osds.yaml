@@ -7,7 +7,7 @@ kind: ConfigMap
 metadata: {name: cairn-disks}
 data:
   {{- range $node, $disks := .Values.cluster.disks }}
-  {{ quote $node }}: "{{ range $disks }}{{ .path }} {{ .size }}\n{{ end }}"
+  {{ quote $node }}: "{{ range $disks }}{{ .path }} {{ include "cairn.scalar" (.size | default "") }}\n{{ end }}"
   {{- end }}
 ---
 # A pod runs all OSDs of a node, because the node is the unit that is drained and upgraded. Its container N has the node's disk N.
@@ -19,7 +19,7 @@ spec:
   template:
     metadata:
       labels: {app: cairn-osd, cairn.storage/metrics: "true"}
-      annotations: {cairn.storage/options: {{ list .Values.cluster.options .Values.cluster.disks | toJson | sha256sum }}}
+      annotations: {cairn.storage/disks: {{ .Values.cluster.disks | toJson | sha256sum }}}
     spec:
       {{- include "cairn.hostPod" . | nindent 6 }}
       {{- include "cairn.onNodes" $nodes | nindent 6 }}
@@ -29,7 +29,9 @@ spec:
         - name: osd-{{ . }}
           {{- include "cairn.image" $ | nindent 10 }}
           command: [cairn-pod, osd, {{ quote . }}]
-          env: {{- include "cairn.env" $ | nindent 12 }}
+          env:
+            {{- include "cairn.env" $ | nindent 12 }}
+            {{- include "cairn.options" $ | nindent 12 }}
           ports: [{name: metrics-{{ . }}, containerPort: {{ add 9290 . }}}]
           resources: {{ toJson $.Values.cluster.osdResources }}
           securityContext: {privileged: true}
