@@ -55,8 +55,9 @@ cluster:
   replicas: 3
   # The directory on the nodes for the monitors' data and the daemons' keys.
   stateDirectory: /var/lib/cairn-pods
-  # The [global] section of cairn.conf.
+  # The [global] section of cairn.conf. The chart sets the paths and addresses itself.
   options:
+    # To change this later, stop the pods that use volumes, uninstall the chart, and install it again.
     ms_mode: secure
   monResources:
     requests: {cpu: 100m, memory: 256Mi}

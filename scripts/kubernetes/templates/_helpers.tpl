@@ -34,5 +34,10 @@ affinity:
 {{- define "cairn.scalar" }}{{ if kindIs "float64" . }}{{ toJson . }}{{ else }}{{ . }}{{ end }}{{ end }}
 
 {{- define "cairn.options" -}}
+{{- range keys .Values.cluster.options }}
+{{- if regexMatch "^(tls_dir|mon_host|crush_location|.*_data|.*_addr|osd_store_(block|db|size|separate_files))$" . }}
+{{- fail (printf "the chart sets '%s' itself; remove it from 'cluster.options'" .) }}
+{{- end }}
+{{- end -}}
 - {name: OPTIONS, value: "{{ range $name, $value := .Values.cluster.options }}{{ $name }} = {{ include "cairn.scalar" $value }}\n{{ end }}"}
 {{- end }}
