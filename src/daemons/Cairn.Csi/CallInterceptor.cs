@@ -14,27 +14,42 @@ namespace Cairn.Csi;
 internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger logger) : Interceptor
 {
     private const string TokenKey = "token";
+    private const string LockKey = "lock";
 
     private readonly ConcurrentDictionary<string, string> _running = [];
 
     /// <summary>Returns the token that is canceled when the call has ended, for whatever reason.</summary>
     public static CancellationToken GetToken(ServerCallContext call) => (CancellationToken)call.UserState[TokenKey];
 
+    /// <summary>Excludes other changes to a volume for the rest of the call, or aborts the call if one is in progress.</summary>
+    public static void Lock(ServerCallContext call, string volume) => ((Action<string>)call.UserState[LockKey])(volume);
+
     public override async Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
         TRequest request, ServerCallContext context, UnaryServerMethod<TRequest, TResponse> continuation)
     {
         (string method, string? subject) = (Path.GetFileName(context.Method), GetSubject(request));
-        if (subject is { Length: > 0 } && !_running.TryAdd(subject, method))
+        using TimeoutSource timeout = new(limit, time, context.CancellationToken);
+        (CancellationToken token, HashSet<string> held) = (timeout.Token, []);
+        void Acquire(string? name)
         {
-            throw Error(StatusCode.Aborted, $"another call for {subject} is in progress ({_running.GetValueOrDefault(subject)})");
+            lock (held)
+            {
+                token.ThrowIfCancellationRequested(); // The call may have released its locks already.
+                if (name is { Length: > 0 } && !held.Contains(name))
+                {
+                    held.Add(_running.TryAdd(name, method)
+                        ? name
+                        : throw Error(StatusCode.Aborted, $"another call for {name} is in progress ({_running.GetValueOrDefault(name)})"));
+                }
+            }
         }
 
-        using TimeoutSource timeout = new(limit, time, context.CancellationToken);
-        context.UserState[TokenKey] = timeout.Token;
+        (context.UserState[TokenKey], context.UserState[LockKey]) = (token, (Action<string>)Acquire);
         try
         {
+            Acquire(subject);
             // Cleaning up after a cancellation may wait for the cluster too, which must not delay the reply.
-            return await continuation(request, context).WaitAsync(timeout.Token);
+            return await continuation(request, context).WaitAsync(token);
         }
         catch (Exception e) when (Translate(e) is { } status)
         {
@@ -43,7 +58,13 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         }
         finally
         {
-            _running.TryRemove(subject ?? "", out _);
+            lock (held)
+            {
+                foreach (string name in held)
+                {
+                    _running.TryRemove(name, out _);
+                }
+            }
         }
     }
 

@@ -112,21 +112,36 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         Assert.Equal(sum, await first.RunAsync($"cd {await first.UseAsync(volume)}; {WriteFile} of=other; cksum file"));
     }
 
-    [Fact]
-    public async Task A_read_only_mount_from_an_earlier_publication_is_not_reused()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)] // The kubelet does not stage a volume again until it has unstaged it.
+    public async Task A_read_only_mount_from_an_earlier_publication_is_not_reused(bool stagesAgain)
     {
         await using CsiNode reader = await CsiNode.StartAsync(csi), writer = await CsiNode.StartAsync(csi);
-        (string volume, VolumeCapability readOnly) = (await csi.CreateAsync("stale"), Mount(mode: Mode.MultiNodeReaderOnly));
+        (string volume, VolumeCapability readOnly) = (await csi.CreateAsync($"stale{stagesAgain}"), Mount(mode: Mode.MultiNodeReaderOnly));
         foreach (string text in (string[])["old", "new"])
         {
             await writer.RunAsync($"echo {text} >{await writer.UseAsync(volume)}/file");
             await writer.ReleaseAsync(volume);
-            Assert.Equal(text, await reader.RunAsync($"cat {await reader.UseAsync(volume, readOnly)}/file"));
+            await csi.PublishAsync(volume, reader.Id, readOnly);
+            await (stagesAgain || text == "old" ? reader.StageAsync(volume, readOnly).ResponseAsync : Task.CompletedTask);
+            await reader.PublishAsync(volume, readOnly);
+            Assert.Equal(text, await reader.RunAsync($"cat {reader.GetTargetPath(volume)}/file"));
             await reader.SignalAsync("STOP");
             await csi.UnpublishAsync(volume, reader.Id);
             await reader.SignalAsync("CONT");
             await reader.UnpublishAsync(volume);
         }
+    }
+
+    [Fact]
+    public async Task Staging_that_fails_leaves_no_device_because_the_kubelet_will_not_unstage_it()
+    {
+        await using CsiNode node = await CsiNode.StartAsync(csi);
+        (string volume, VolumeCapability readOnly) = (await csi.CreateAsync("blank"), Mount(mode: Mode.MultiNodeReaderOnly));
+        await csi.PublishAsync(volume, node.Id, readOnly);
+        await AssertFailsAsync(StatusCode.FailedPrecondition, node.StageAsync(volume, readOnly));
+        Assert.Equal("", await node.RunAsync("find /dev -path '/dev/cairn/*' -type l"));
     }
 
     /// <remarks>fenio/tns-csi#204</remarks>

@@ -10,7 +10,7 @@ using Unit = Cairn.Csi.Wire.VolumeUsage.Types.Unit;
 namespace Cairn.Csi.Node;
 
 /// <summary>
-/// The CSI calls that make volumes available on this node. Only staging needs the cluster, so pods can still be stopped during an outage.
+/// The CSI calls that make volumes available on this node. Their reverses do not need the cluster, so pods can be stopped during an outage.
 /// </summary>
 /// <param name="client">The name of this node's client, which is also its node ID.</param>
 internal sealed class NodeService(
@@ -54,25 +54,33 @@ internal sealed class NodeService(
             return new();
         }
 
-        if (await Mount.FindAsync(path, token) is null)
+        bool isMounted = await Mount.FindAsync(path, token) is not null;
+        try
         {
-            string type = await fileSystems.EnsureFormattedAsync(pool, volume, device, mode.FileSystem, token);
-            Directory.CreateDirectory(path);
-            await FileSystems.MountAsync(device, type, path, request.VolumeCapability.Mount.MountFlags, token);
-        }
+            if (!isMounted)
+            {
+                string type = await fileSystems.EnsureFormattedAsync(pool, volume, device, mode.FileSystem, token);
+                Directory.CreateDirectory(path);
+                await FileSystems.MountAsync(device, type, path, request.VolumeCapability.Mount.MountFlags, token);
+            }
 
-        if (await FindMountAsync(device, path, token) is not { } mount || (mode.FileSystem != "" && mode.FileSystem != mount.FileSystem))
+            if (await FindMountAsync(device, path, token) is not { } mount
+                || (mode.FileSystem != "" && mode.FileSystem != mount.FileSystem))
+            {
+                throw Error(StatusCode.AlreadyExists, $"another volume or type of file system is mounted at {path}");
+            }
+
+            // A clone may be larger than its source, and Kubernetes does not ask for an expansion then.
+            bool mayGrow = volume.Labels.ContainsKey(Controller.ControllerService.SourceLabel) && !mount.IsReadOnly;
+            await (mayGrow ? FileSystems.GrowAsync(device, mount, path, token) : Task.CompletedTask);
+            return new();
+        }
+        catch (Exception) when (!isMounted && !token.IsCancellationRequested)
         {
-            throw Error(StatusCode.AlreadyExists, $"another volume or type of file system is mounted at {path}");
+            // The kubelet does not unstage a volume after a definite failure. The original error is the one that helps.
+            await UnstageAsync(id, path, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
         }
-
-        // A clone may be larger than its source, and Kubernetes does not ask for an expansion then.
-        if (volume.Labels.ContainsKey(Controller.ControllerService.SourceLabel) && !mount.IsReadOnly)
-        {
-            await FileSystems.GrowAsync(device, mount, path, token);
-        }
-
-        return new();
     }
 
     public override async Task<NodeUnstageVolumeResponse> NodeUnstageVolume(NodeUnstageVolumeRequest request, ServerCallContext context)
@@ -87,7 +95,19 @@ internal sealed class NodeService(
         (string target, CancellationToken token) = (RequirePath(request.TargetPath, "target_path"), GetToken(context));
         VolumeAccessMode mode = VolumeAccessMode.From(request.VolumeCapability);
         CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
-        VolumeAttachment? device = request.StagingTargetPath.Length > 0 ? await FindDeviceAsync(id, token) : null;
+        VolumeAttachment? device = request.StagingTargetPath.Length > 0 ? await FindSettledDeviceAsync(id, token) : null;
+        if (device is not null && IsFenced(device) && await Mount.FindAsync(target, token) is null)
+        {
+            // The volume has been on another node, but the kubelet considers it staged. The page cache would give the pod stale data.
+            Lock(context, request.VolumeId);
+            NodeStageVolumeRequest again = new()
+            {
+                VolumeId = request.VolumeId, StagingTargetPath = request.StagingTargetPath, VolumeCapability = request.VolumeCapability,
+            };
+            await NodeStageVolume(again, context);
+            device = await FindDeviceAsync(id, token);
+        }
+
         Mount? staged = device is null || mode.FileSystem is null ? null : await FindMountAsync(device, request.StagingTargetPath, token);
         if (device is null || (mode.FileSystem is not null && staged is null))
         {
@@ -195,8 +215,27 @@ internal sealed class NodeService(
             ? mount
             : null;
 
+    private static bool IsFenced(VolumeAttachment device) =>
+        device.ProblemCode == ErrorCode.VolumeFenced.GetName() || device.ProblemCode == ErrorCode.VolumeMounted.GetName();
+
     private async Task<VolumeAttachment?> FindDeviceAsync(CsiId id, CancellationToken token) =>
         (await attacher.ListAsync(token)).FirstOrDefault(d => d.Id == id.Volume && !d.Volume.Contains('@', StringComparison.Ordinal));
+
+    /// <summary>If the monitors do not list the device, waits until cairn-nbd has found out whether it has been fenced.</summary>
+    private async Task<VolumeAttachment?> FindSettledDeviceAsync(CsiId id, CancellationToken token)
+    {
+        while (await FindDeviceAsync(id, token) is { } device)
+        {
+            if (IsFenced(device) || (await cluster.GetAsync(id, token)).Volume.Users.Any(u => u.Entity == client))
+            {
+                return device;
+            }
+
+            await Task.Delay(PollInterval, time, token);
+        }
+
+        return null;
+    }
 
     private async Task<(VolumeAttachment Device, Mount Mount)> FindPublishedAsync(string volume, string path, CancellationToken token)
     {
@@ -210,23 +249,9 @@ internal sealed class NodeService(
     private async Task<VolumeAttachment> AttachAsync(
         CsiId id, VolumeInfo volume, VolumePublication publication, string path, CancellationToken token)
     {
-        // A device may be left over from an earlier publication. If the monitors do not list it, cairn-nbd is about to find out which.
-        while (await FindDeviceAsync(id, token) is { } old)
+        if (await FindSettledDeviceAsync(id, token) is { } old && (old.IsReadOnly != publication.IsReadOnly || IsFenced(old)))
         {
-            if (old.IsReadOnly != publication.IsReadOnly
-                || old.ProblemCode == ErrorCode.VolumeFenced.GetName() || old.ProblemCode == ErrorCode.VolumeMounted.GetName())
-            {
-                await UnstageAsync(id, path, token);
-            }
-            else if (volume.Users.Any(u => u.Entity == client))
-            {
-                break;
-            }
-            else
-            {
-                await Task.Delay(PollInterval, time, token);
-                volume = (await cluster.GetAsync(id, token)).Volume;
-            }
+            await UnstageAsync(id, path, token);
         }
 
         VolumeAttachOptions options = new() { IsReadOnly = publication.IsReadOnly, IsShared = publication.HasSeveralWriters };
