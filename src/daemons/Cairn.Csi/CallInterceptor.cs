@@ -6,7 +6,6 @@ using Cairn.Messaging;
 using Grpc.Core;
 using Grpc.Core.Interceptors;
 using Microsoft.Extensions.Logging;
-using Mode = Cairn.Csi.Wire.VolumeCapability.Types.AccessMode.Types.Mode;
 
 namespace Cairn.Csi;
 
@@ -14,42 +13,33 @@ namespace Cairn.Csi;
 internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger logger) : Interceptor
 {
     private const string TokenKey = "token";
-    private const string LockKey = "lock";
+
+    private static readonly TimeSpan TurnInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly ConcurrentDictionary<string, string> _running = [];
 
     /// <summary>Returns the token that is canceled when the call has ended, for whatever reason.</summary>
     public static CancellationToken GetToken(ServerCallContext call) => (CancellationToken)call.UserState[TokenKey];
 
-    /// <summary>Excludes other changes to a volume for the rest of the call, or aborts the call if one is in progress.</summary>
-    public static void Lock(ServerCallContext call, string volume) => ((Action<string>)call.UserState[LockKey])(volume);
-
     public override async Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
         TRequest request, ServerCallContext context, UnaryServerMethod<TRequest, TResponse> continuation)
     {
         (string method, string? subject) = (Path.GetFileName(context.Method), GetSubject(request));
-        using TimeoutSource timeout = new(limit, time, context.CancellationToken);
-        (CancellationToken token, HashSet<string> held) = (timeout.Token, []);
-        void Acquire(string? name)
+        while (subject is { Length: > 0 } && !_running.TryAdd(subject, method))
         {
-            lock (held)
-            {
-                token.ThrowIfCancellationRequested(); // The call may have released its locks already.
-                if (name is { Length: > 0 } && !held.Contains(name))
-                {
-                    held.Add(_running.TryAdd(name, method)
-                        ? name
-                        : throw Error(StatusCode.Aborted, $"another call for {name} is in progress ({_running.GetValueOrDefault(name)})"));
-                }
-            }
+            // Pods that share a volume start at the same time, and would be slowed by the kubelet's backoff.
+            string running = _running.GetValueOrDefault(subject, method);
+            await (request is NodePublishVolumeRequest && running == method
+                ? Task.Delay(TurnInterval, time, context.CancellationToken)
+                : throw Error(StatusCode.Aborted, $"another call for {subject} is in progress ({running})"));
         }
 
-        (context.UserState[TokenKey], context.UserState[LockKey]) = (token, (Action<string>)Acquire);
+        using TimeoutSource timeout = new(limit, time, context.CancellationToken);
+        context.UserState[TokenKey] = timeout.Token;
         try
         {
-            Acquire(subject);
             // Cleaning up after a cancellation may wait for the cluster too, which must not delay the reply.
-            return await continuation(request, context).WaitAsync(token);
+            return await continuation(request, context).WaitAsync(timeout.Token);
         }
         catch (Exception e) when (Translate(e) is { } status)
         {
@@ -58,13 +48,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         }
         finally
         {
-            lock (held)
-            {
-                foreach (string name in held)
-                {
-                    _running.TryRemove(name, out _);
-                }
-            }
+            _running.TryRemove(subject ?? "", out _);
         }
     }
 
@@ -84,9 +68,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         NodeStageVolumeRequest r => r.VolumeId,
         NodeUnstageVolumeRequest r => r.VolumeId,
         NodeExpandVolumeRequest r => r.VolumeId,
-        NodePublishVolumeRequest { VolumeCapability.AccessMode.Mode: Mode.SingleNodeSingleWriter } r => r.VolumeId,
-        NodePublishVolumeRequest { VolumeCapability.Block: not null } r => r.VolumeId, // It must not race with unstaging.
-        NodePublishVolumeRequest r => r.TargetPath, // Pods that share a volume start at the same time.
+        NodePublishVolumeRequest r => r.VolumeId,
         NodeUnpublishVolumeRequest r => r.TargetPath,
         _ => null,
     };

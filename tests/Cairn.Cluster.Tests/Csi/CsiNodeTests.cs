@@ -144,6 +144,22 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         Assert.Equal("", await node.RunAsync("find /dev -path '/dev/cairn/*' -type l"));
     }
 
+    [Fact]
+    public async Task Pods_that_start_together_get_the_volume_even_if_its_staging_was_lost()
+    {
+        await using CsiNode node = await CsiNode.StartAsync(csi);
+        string volume = await csi.CreateAsync("together");
+        await node.RunAsync($"echo data >{await node.UseAsync(volume)}/file");
+        await node.UnpublishAsync(volume);
+        await node.UnstageAsync(volume);
+        string[] targets = [.. "abc".Select(pod => node.GetTargetPath(volume) + pod)];
+        await Task.WhenAll(targets.Select(target => node.Client.NodePublishVolumeAsync(new()
+        {
+            VolumeId = volume, StagingTargetPath = node.GetStagingPath(volume), TargetPath = target, VolumeCapability = Mount(),
+        }).ResponseAsync));
+        Assert.Equal("data\ndata\ndata", await node.RunAsync($"cat {string.Join("/file ", targets)}/file"));
+    }
+
     /// <remarks>fenio/tns-csi#204</remarks>
     [Fact]
     public async Task Unstaging_fails_as_long_as_the_device_cannot_be_removed()

@@ -95,23 +95,19 @@ internal sealed class NodeService(
         (string target, CancellationToken token) = (RequirePath(request.TargetPath, "target_path"), GetToken(context));
         VolumeAccessMode mode = VolumeAccessMode.From(request.VolumeCapability);
         CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
-        VolumeAttachment? device = request.StagingTargetPath.Length > 0 ? await FindSettledDeviceAsync(id, token) : null;
-        if (device is not null && IsFenced(device) && await Mount.FindAsync(target, token) is null)
+        string staging = request.StagingTargetPath is { Length: > 0 } given ? given : throw Refused("staging_target_path is missing");
+        if (await Mount.FindAsync(target, token) is null)
         {
-            // The volume has been on another node, but the kubelet considers it staged. The page cache would give the pod stale data.
-            Lock(context, request.VolumeId);
-            NodeStageVolumeRequest again = new()
-            {
-                VolumeId = request.VolumeId, StagingTargetPath = request.StagingTargetPath, VolumeCapability = request.VolumeCapability,
-            };
-            await NodeStageVolume(again, context);
-            device = await FindDeviceAsync(id, token);
+            // The kubelet considers a volume staged even if it has been on another node since. The page cache would then be stale.
+            await NodeStageVolume(
+                new() { VolumeId = request.VolumeId, StagingTargetPath = staging, VolumeCapability = request.VolumeCapability }, context);
         }
 
-        Mount? staged = device is null || mode.FileSystem is null ? null : await FindMountAsync(device, request.StagingTargetPath, token);
+        VolumeAttachment? device = await FindDeviceAsync(id, token);
+        Mount? staged = device is null || mode.FileSystem is null ? null : await FindMountAsync(device, staging, token);
         if (device is null || (mode.FileSystem is not null && staged is null))
         {
-            throw Refused($"volume {id} is not staged at '{request.StagingTargetPath}'");
+            throw Refused($"volume {id} is not staged at '{staging}'");
         }
 
         bool isReadOnly = request.Readonly || mode.IsReadOnly || staged?.IsReadOnly == true;
@@ -139,7 +135,7 @@ internal sealed class NodeService(
             File.Create(target).Dispose();
         }
 
-        BindMount.Create(mode.FileSystem is null ? device.Device : request.StagingTargetPath, target, isReadOnly);
+        BindMount.Create(mode.FileSystem is null ? device.Device : staging, target, isReadOnly);
         return new();
     }
 
