@@ -69,7 +69,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         NodeUnstageVolumeRequest r => r.VolumeId,
         NodeExpandVolumeRequest r => r.VolumeId,
         NodePublishVolumeRequest r => r.VolumeId,
-        NodeUnpublishVolumeRequest r => r.TargetPath,
+        NodeUnpublishVolumeRequest r => r.VolumeId,
         _ => null,
     };
 

@@ -135,6 +135,20 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     }
 
     [Fact]
+    public async Task Publishing_again_fails_for_a_pod_that_still_has_a_fenced_device()
+    {
+        await using CsiNode first = await CsiNode.StartAsync(csi), second = await CsiNode.StartAsync(csi);
+        string volume = await csi.CreateAsync("survivor");
+        await first.UseAsync(volume);
+        await csi.UnpublishAsync(volume, first.Id);
+        await second.UseAsync(volume);
+        await second.ReleaseAsync(volume);
+        await csi.PublishAsync(volume, first.Id, Mount());
+
+        await AssertFailsAsync(StatusCode.FailedPrecondition, first.PublishAsync(volume, Mount()));
+    }
+
+    [Fact]
     public async Task Staging_that_fails_leaves_no_device_because_the_kubelet_will_not_unstage_it()
     {
         await using CsiNode node = await CsiNode.StartAsync(csi);

@@ -96,12 +96,10 @@ internal sealed class NodeService(
         VolumeAccessMode mode = VolumeAccessMode.From(request.VolumeCapability);
         CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
         string staging = request.StagingTargetPath is { Length: > 0 } given ? given : throw Refused("staging_target_path is missing");
-        if (await Mount.FindAsync(target, token) is null)
-        {
-            // The kubelet considers a volume staged even if it has been on another node since. The page cache would then be stale.
-            await NodeStageVolume(
-                new() { VolumeId = request.VolumeId, StagingTargetPath = staging, VolumeCapability = request.VolumeCapability }, context);
-        }
+
+        // The kubelet considers a volume staged even if it has been on another node since. The page cache would then be stale.
+        await NodeStageVolume(
+            new() { VolumeId = request.VolumeId, StagingTargetPath = staging, VolumeCapability = request.VolumeCapability }, context);
 
         VolumeAttachment? device = await FindDeviceAsync(id, token);
         Mount? staged = device is null || mode.FileSystem is null ? null : await FindMountAsync(device, staging, token);
@@ -261,7 +259,8 @@ internal sealed class NodeService(
         await Mount.RemoveAsync(path, token);
         if (await FindDeviceAsync(id, token) is { } device && device.ProblemCode != ErrorCode.VolumeMounted.GetName())
         {
-            // A bind mount of a device node does not keep the device open, and would give its pod the next volume with that number.
+            // A bind mount of a device node does not keep the device open, and would give its pod the next volume with that number. The
+            // kubelet keeps it open with a loop device, but only while it knows of the pod.
             await (await Mount.CountAsync(device.Device, token) == 0
                 ? attacher.RemoveAsync(device, token)
                 : throw Refused($"volume {device.Volume} is still used by a pod on this node"));
