@@ -10,7 +10,9 @@ from processes import BenchError, memory_mib, run
 class Cairn:
     name = "cairn"
 
-    def __init__(self, bin_dir, directory, osds=3, monitors=1, settings=(), read_order="random"):
+    def __init__(self, bin_dir, directory, osds=3, monitors=1, settings=(), read_order="random", erasure=False):
+        self.erasure = erasure
+        self.stopped = 0
         self.executable = str(Path(bin_dir) / "cairn")
         self.directory = Path(directory)
         self.osds = osds
@@ -23,7 +25,8 @@ class Cairn:
         started = time.monotonic()
         sets = [part for setting in self.settings for part in ("--set", setting)]
         run(self.executable, "dev", "up", "--dir", self.directory, "--mons", self.monitors, "--osds", self.osds, *sets)
-        self.command("pool", "create", "bench", "--size", min(3, self.osds), "--pg-num", "64")
+        layout = ["--erasure", "4+2"] if self.erasure else ["--size", min(3, self.osds)]
+        self.command("pool", "create", "bench", *layout, "--pg-num", "64")
         self.command("wait", "clean")
         return time.monotonic() - started
 
@@ -61,7 +64,14 @@ class Cairn:
 
     def check(self):
         """Verifies all data on all OSDs with a deep scrub, which fails if any replica is wrong."""
+        if self.stopped:
+            self.start_osd(0)
+            self.wait_clean()
         self.command("scrub", "--deep")
+
+    def degrade(self):
+        self.command("dev", "stop", "osd.0", "--dir", self.directory)
+        self.stopped = 1
 
     def stall(self, in_flight, seconds):
         """Runs 4 KiB writes and reports the longest interval in which none completed."""
@@ -121,7 +131,7 @@ class Cairn:
         report = json.loads(self._run_bench(work, *arguments, "--warm-up", f"{warm_up}s", in_flight=in_flight, seconds=seconds))
         if report["errors"]:
             raise BenchError(f"cairn bench {work}: {report['errors']} operations failed: {report.get('first_error')}")
-        if len(report["processes"]) != self.osds + self.monitors + 1:
+        if len(report["processes"]) != self.osds - self.stopped + self.monitors + 1:
             raise BenchError(f"cairn bench {work}: some processes did not report their resource usage")
         return {
             "ops": report["ops"],

@@ -17,7 +17,8 @@ EXECUTABLES = ["ceph-mon", "ceph-osd", "ceph-mgr", "ceph", "rados", "monmaptool"
 class Ceph:
     name = "ceph"
 
-    def __init__(self, directory, osds=3, store_bytes=10 << 30, settings=()):
+    def __init__(self, directory, osds=3, store_bytes=10 << 30, settings=(), erasure=False):
+        self.erasure = erasure
         self.directory = Path(directory)
         self.osds = osds
         self.store_bytes = store_bytes
@@ -48,7 +49,12 @@ class Ceph:
         for osd in range(self.osds):
             self.start_osd(osd)
         self._wait_for(lambda: self.status()["osdmap"]["num_up_osds"] == self.osds, "the OSDs to be up")
-        self.command("osd", "pool", "create", "bench", "64", "64", "replicated")
+        if self.erasure:
+            self.command("osd", "erasure-code-profile", "set", "bench", "k=4", "m=2")
+            self.command("osd", "pool", "create", "bench", "64", "64", "erasure", "bench")
+            self.command("osd", "pool", "set", "bench", "allow_ec_overwrites", "true")
+        else:
+            self.command("osd", "pool", "create", "bench", "64", "64", "replicated")
         self.command("osd", "pool", "application", "enable", "bench", "rados")
         self._wait_for(self.is_clean, "all PGs to be clean")
         self._wait_for(lambda: self.status()["health"]["status"] == "HEALTH_OK", "HEALTH_OK")
@@ -70,6 +76,11 @@ class Ceph:
 
     def start_osd(self, osd, group=None):
         self._launch(f"osd.{osd}", "ceph-osd", "-i", osd, group=group)
+
+    def degrade(self):
+        self.daemons["osd.0"].terminate()
+        self.daemons["osd.0"].wait()
+        self._wait_for(lambda: self.osds_up() < self.osds, "osd.0 to be down")
 
     def restart_daemon(self, name, group):
         """Restarts an OSD with this group ID. Requires root."""

@@ -15,6 +15,7 @@ class Workload(NamedTuple):
     in_flight: int
     objects: str  # The object name prefix. The objects are written before the first workload that uses them.
     metric: str  # The field of the report to compare.
+    degrades: bool = False  # Whether an OSD is stopped first. It stays down for the later workloads.
 
 
 def new_results(workloads):
@@ -34,6 +35,8 @@ def measure(cluster, workloads, fill, seconds, warm_up, results):
         for work in workloads:
             if work.objects not in filled:
                 filled[work.objects] = fill(cluster, work)
+            if work.degrades:
+                cluster.degrade()
             if work.kind == "write":
                 results[work.title].append(
                     cluster.overwrite(work.size, work.in_flight, seconds, work.objects, filled[work.objects], warm_up))

@@ -12,7 +12,7 @@ internal static partial class PgComponentDependencies
     public static readonly SortedDictionary<string, string[]> Expected = new(StringComparer.Ordinal)
     {
         ["Admin"] = ["Locking", "Peering", "Recovery", "RecoveryControl", "Scrub", "Writes"],
-        ["Backends"] = ["Peering", "Scrub"],
+        ["Backends"] = ["*", "Locking", "Ops", "Peering", "Recovery", "Scrub"],
         ["Backfill"] = ["Locking", "Peering", "Recovery", "Writes"],
         ["Clients"] = ["Leases", "Locking", "Ops", "Recovery", "RecoveryControl", "Writes"],
         ["Hosting"] = ["Clients", "Split"],
@@ -21,13 +21,13 @@ internal static partial class PgComponentDependencies
         ["Ops"] = [],
         ["Peering"] = ["*"],
         ["Recovery"] = ["Locking", "Ops", "Peering", "Writes"],
-        ["RecoveryControl"] = ["Backends", "Backfill", "Leases", "Peering", "Recovery", "Reservations", "Scrub", "Writes"],
+        ["RecoveryControl"] = ["Backfill", "Leases", "Peering", "Recovery", "Reservations", "Scrub", "Writes"],
         ["Reservations"] = ["Peering"],
         ["Scrub"] = ["Backends", "Locking", "Peering", "Reservations", "Writes"],
         ["Split"] = ["*"],
         ["Stats"] = ["Backfill", "Clients", "Leases", "Peering", "Recovery", "RecoveryControl", "Scrub", "Trimming"],
         ["Trimming"] = ["Locking", "Ops", "RecoveryControl", "Reservations", "Writes"],
-        ["Writes"] = ["Backends", "Locking", "Peering"],
+        ["Writes"] = ["Locking", "Peering"],
     };
 
     public static SortedDictionary<string, string[]> Read()

@@ -12,7 +12,8 @@ internal static class ProjectDependencies
         ["Cairn.Maps"] = ["Cairn.Common", "Cairn.Crush"],
         ["Cairn.Metrics"] = [],
         ["Cairn.Objects"] = ["Cairn.Maps"],
-        ["Cairn.Pg"] = ["Cairn.Objects"],
+        ["Cairn.Erasure"] = [],
+        ["Cairn.Pg"] = ["Cairn.Objects", "Cairn.Erasure"],
         ["Cairn.Monitor.State"] = ["Cairn.Maps", "Cairn.Metrics"],
         ["Cairn.Linux"] = [],
         ["Cairn.Configuration"] = ["Cairn.Common"],
@@ -34,7 +35,7 @@ internal static class ProjectDependencies
 
     /// <summary>The pure projects: all of <c>src/core</c>.</summary>
     public static readonly string[] Core =
-        ["Cairn.Common", "Cairn.Crush", "Cairn.Maps", "Cairn.Metrics", "Cairn.Objects", "Cairn.Pg", "Cairn.Monitor.State"];
+        ["Cairn.Common", "Cairn.Crush", "Cairn.Erasure", "Cairn.Maps", "Cairn.Metrics", "Cairn.Objects", "Cairn.Pg", "Cairn.Monitor.State"];
 
     /// <summary>Returns every project that <paramref name="project"/> is allowed to reference.</summary>
     public static SortedSet<string> GetAllowedReferences(string project)

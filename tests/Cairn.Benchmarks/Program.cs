@@ -19,6 +19,9 @@ switch (args)
     case ["crc"]:
         Cairn.Benchmarks.Checksums.Crc32CQuickBenchmark.Print(Console.Out);
         break;
+    case ["erasure"]:
+        Cairn.Benchmarks.Erasure.EncodingQuickBenchmark.Print(Console.Out);
+        break;
     case ["sizes"]:
         MapSizeReport.Print(Console.Out);
         break;

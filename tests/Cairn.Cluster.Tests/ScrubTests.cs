@@ -77,7 +77,7 @@ public sealed class ScrubTests
     /// <summary>
     /// Flips a byte of this data on an OSD's disk. The OSD may be running, so this uses external tools that ignore .NET's file locks.
     /// </summary>
-    private static async Task CorruptAsync(string directory, byte[] bytes)
+    internal static async Task CorruptAsync(string directory, byte[] bytes)
     {
         string disk = Path.Combine(directory, "block");
         string copy = Path.Combine(directory, "copy");

@@ -103,7 +103,8 @@ public sealed partial class MutantCore
     private static partial Regex GeneratedPattern();
 
     /// <returns>The first violation that the simulator found with this seed, or null if there is none.</returns>
-    public string? Run(ulong seed, bool? volumes) => _run.CreateDelegate<Func<ulong, bool?, string?>>()(seed, volumes);
+    public string? Run(ulong seed, bool? volumes, bool erasure) =>
+        _run.CreateDelegate<Func<ulong, bool?, bool, string?>>()(seed, volumes, erasure);
 
     /// <summary>
     /// Loads the mutated project, and separate copies of all other product and simulator assemblies so that they do not bind to the real

@@ -21,6 +21,9 @@ public sealed class SourcePatch
     /// <summary>True if only volume scenarios can find the bug, which its name indicates. Null selects the usual mix.</summary>
     public bool? Volumes => Name.Contains("-volume-", StringComparison.Ordinal) ? true : null;
 
+    /// <summary>Whether the bug needs an erasure-coded pool, which its name indicates.</summary>
+    public bool IsErasure => Name.Contains("-erasure-", StringComparison.Ordinal);
+
     public IEnumerable<string> Files => _hunks.Select(static h => h.File).Distinct();
 
     public static SourcePatch Read(string path)

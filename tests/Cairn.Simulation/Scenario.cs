@@ -36,9 +36,10 @@ public sealed partial record Scenario
 
     public static Scenario FromSeed(ulong seed, ScenarioOverrides limits)
     {
+        bool isErasure = limits.Erasure ?? (limits.Osds is null && new SeededRandom(seed ^ 0xe2a5).NextBool(0.15));
         if (CreateVolumeScenario(new SeededRandom(seed ^ 0x7012e5), limits) is { } volumes)
         {
-            return volumes;
+            return isErasure ? WithErasureCoding(volumes, new SeededRandom(seed ^ 0xec0de), limits) : volumes;
         }
 
         var random = new SeededRandom(seed ^ 0x5ce7a410);
@@ -78,11 +79,34 @@ public sealed partial record Scenario
             FaultsUs = (limits.Seconds ?? 60) * 1_000_000L,
         };
         scenario = random.NextBool(0.15) ? WithShortLog(scenario, random) : scenario;
+        scenario = isErasure ? WithErasureCoding(scenario, new SeededRandom(seed ^ 0xec0de), limits) : scenario;
         return scenario with
         {
             Cluster = WithMapTrimming(scenario.Cluster, random) with { ResetShare = random.NextBool(0.6) ? 0.2 : 0 },
             Faults = isDisaster ? scenario.Faults : [.. scenario.Faults, .. CreateAuthFaults(new SeededRandom(seed ^ 0x2e70ced), limits)],
             Snapshots = CreateSnapshotWorkload(new SeededRandom(seed ^ 0x54a95407), isDisaster),
+        };
+    }
+
+    /// <summary>The units are tiny, so that the objects of the workloads span several stripes.</summary>
+    private static Scenario WithErasureCoding(Scenario scenario, SeededRandom random, ScenarioOverrides limits)
+    {
+        (int k, int m) = random.Pick<(int, int)>([(2, 1), (2, 1), (2, 2), (4, 2), (4, 2), (8, 3)]);
+        return scenario with
+        {
+            Cluster = scenario.Cluster with
+            {
+                OsdCount = limits.Osds ?? (k + m + (int)random.NextInRange(1, 3)),
+                PoolSize = k + m,
+                PoolMinSize = Math.Min(k + 1, k + m - 1),
+                DataShards = k,
+                StripeUnitBytes = 1 << (int)random.NextInRange(2, 9),
+                OlderReleaseShare = 0,
+                Pg = scenario.Cluster.Pg with { MinPendingObjectBytes = 1 << (int)random.NextInRange(0, 12) },
+            },
+
+            // With a single parity shard, a write while one OSD is down has no redundancy, and may outlive a lost disk.
+            Faults = [.. scenario.Faults.Where(f => m > 1 || scenario.IsDisaster || f is not DiskLossFault)],
         };
     }
 

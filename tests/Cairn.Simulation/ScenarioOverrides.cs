@@ -19,6 +19,9 @@ public sealed record ScenarioOverrides
     /// <summary>Whether to run pairs of destructive commands instead of scenarios. The other overrides do not apply to them.</summary>
     public bool Pairs { get; init; }
 
+    /// <summary>Whether all scenarios use an erasure-coded pool or none does.</summary>
+    public bool? Erasure { get; init; }
+
     /// <summary>The simulated duration of the fault phase, in seconds.</summary>
     public int? Seconds { get; init; }
 
@@ -29,5 +32,6 @@ public sealed record ScenarioOverrides
         Disaster is { } disaster ? $" --disasters {(disaster ? "all" : "none")}" : "",
         Volumes is { } volumes ? $" --volumes {(volumes ? "all" : "none")}" : "",
         Pairs ? " --pairs all" : "",
+        Erasure is { } erasure ? $" --erasure {(erasure ? "all" : "none")}" : "",
         Seconds is { } seconds ? FormattableString.Invariant($" --seconds {seconds}") : "");
 }

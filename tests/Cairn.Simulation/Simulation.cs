@@ -1,6 +1,7 @@
 using System.Globalization;
 using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Pg;
 using Cairn.Pg.Info;
 using Cairn.Simulation.Administration;
@@ -142,8 +143,14 @@ public sealed class Simulation
         yield return _silence;
     }
 
-    private void CreatePool() => _simCluster.Monitor.Submit(
-        SimCommands.CreatePool("sim", _scenario.Cluster.PgCount, _scenario.Cluster.PoolSize, _scenario.Cluster.PoolMinSize));
+    private void CreatePool()
+    {
+        ClusterOptions options = _scenario.Cluster;
+        Command command = SimCommands.CreatePool("sim", options.PgCount, options.PoolSize, options.PoolMinSize);
+        (command.PoolCreate.Kind, command.PoolCreate.DataShards, command.PoolCreate.StripeUnitBytes) =
+            (options.DataShards > 0 ? PoolKind.Erasure : PoolKind.Replicated, (uint)options.DataShards, (uint)options.StripeUnitBytes);
+        _simCluster.Monitor.Submit(command);
+    }
 
     // The cluster is stable when it has been clean, with all operations answered, for a short while.
     private bool RunUntilStable(long untilUs)

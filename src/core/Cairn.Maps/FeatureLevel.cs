@@ -31,6 +31,9 @@ public static class FeatureLevel
     /// <summary>Volumes can be published to hosts.</summary>
     public const uint Publications = 11;
 
+    /// <summary>Pools can be erasure-coded.</summary>
+    public const uint ErasureCoding = 12;
+
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = Publications;
+    public const uint Latest = ErasureCoding;
 }

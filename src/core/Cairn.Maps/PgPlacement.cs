@@ -32,7 +32,7 @@ public static class PgPlacement
         ImmutableArray<OsdId> upSet = ToOsdIds(up);
         ImmutableArray<OsdId> acting = map.GetPgTempOsds(pool, pg);
         int actingPrimary = FindFirstOsd(acting);
-        if (acting.IsEmpty)
+        if (!acting.Any(static osd => osd.IsValid))
         {
             (acting, actingPrimary) = (upSet, upPrimary);
         }

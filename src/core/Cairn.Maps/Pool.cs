@@ -36,6 +36,15 @@ public sealed record Pool
     /// <summary>The number of replicas (or shards) of each object.</summary>
     public required int Size { get; init; }
 
+    /// <summary>The number of shards that hold data (k) in an erasure-coded pool, where the others hold parity. Otherwise 0.</summary>
+    public int DataShards { get; init; }
+
+    /// <summary>The number of consecutive bytes of an object that one shard holds, or 0 in a replicated pool.</summary>
+    public int StripeUnitBytes { get; init; }
+
+    /// <summary>The bytes that the OSDs store for each byte of a large object.</summary>
+    public double RawBytesPerByte => (double)Size / Math.Max(1, DataShards);
+
     /// <summary>The minimum number of acting OSDs that a PG needs to serve I/O.</summary>
     public required int MinSize { get; init; }
 

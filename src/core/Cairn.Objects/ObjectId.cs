@@ -12,6 +12,9 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     /// <summary>The snapshot id of the head, the current version of an object.</summary>
     public const ulong Head = ulong.MaxValue;
 
+    /// <summary>The snapshot id of a <see cref="PendingId"/>. Real ones count up from 1.</summary>
+    private const ulong Pending = Head - 1;
+
     public ObjectId(long pool, string nspace, string name, ulong snapshot = Head)
         : this(pool, nspace, name, snapshot, ObjectHash.Compute(nspace, name))
     {
@@ -44,6 +47,12 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     /// last.
     /// </summary>
     public ObjectId HeadId => AtSnapshot(Head);
+
+    /// <summary>The hidden object that holds the data of this object's pending write on a shard. It is not a clone.</summary>
+    public ObjectId PendingId => AtSnapshot(Pending);
+
+    /// <summary>Whether this is a <see cref="PendingId"/>.</summary>
+    public bool IsPending => Snapshot == Pending;
 
     /// <summary>Returns the id of the same object at a snapshot, or of its head.</summary>
     public ObjectId AtSnapshot(ulong snapshot) => Snapshot == snapshot ? this : new ObjectId(Pool, Namespace, Name, snapshot, Hash);

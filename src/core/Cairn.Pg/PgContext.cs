@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Backends;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
@@ -31,7 +32,7 @@ internal abstract class PgContext
     private long _stallMs;
     private long _stallUntilMs = long.MinValue;
 
-    private ImmutableSortedSet<OsdId> _backfillTargets = [];
+    private ImmutableSortedSet<PeerId> _backfillTargets = [];
 
     protected PgContext(PgId id, PgEnvironment environment, IntervalTracker tracker, StoredPg stored)
     {
@@ -57,11 +58,13 @@ internal abstract class PgContext
 
     public PgEnvironment Environment { get; }
 
-    public OsdId Whoami => Environment.Whoami;
+    public PeerId Whoami => new(Environment.Whoami, Id.Shard);
 
     public PgOptions Options => Environment.Options;
 
-    public IObjectCatalog Catalog => Environment.Catalog;
+    public abstract PoolBackend Backend { get; }
+
+    public IObjectCatalog Catalog => Backend.Catalog;
 
     public IntervalTracker Tracker { get; }
 
@@ -107,9 +110,9 @@ internal abstract class PgContext
     public PeerTable Peers { get; } = new();
 
     /// <summary>The other OSDs that get writes: the acting set, then the backfill targets.</summary>
-    public ImmutableArray<OsdId> Replicas { get; protected set; } = [];
+    public ImmutableArray<PeerId> Replicas { get; protected set; } = [];
 
-    public ImmutableSortedSet<OsdId> BackfillTargets => _backfillTargets;
+    public ImmutableSortedSet<PeerId> BackfillTargets => _backfillTargets;
 
     public CommitCallbackQueue Durability { get; }
 
@@ -139,7 +142,7 @@ internal abstract class PgContext
     /// <summary>Whether the PG has as many complete replicas as the pool's size, so that its past intervals no longer matter.</summary>
     public bool IsClean { get; set; }
 
-    public bool HasUpThru => Map.GetOsd(Whoami) is { } self && self.UpThru >= Interval.Since;
+    public bool HasUpThru => Map.GetOsd(Whoami.Osd) is { } self && self.UpThru >= Interval.Since;
 
     /// <summary>How long a request may have been delayed because the process stalled recently, or 0 if it did not.</summary>
     public long RecentStallMs => NowMs <= _stallUntilMs ? _stallMs : 0;
@@ -166,7 +169,7 @@ internal abstract class PgContext
     /// <summary>Stores the PG's history and sends it to the replicas.</summary>
     public abstract void ShareHistory();
 
-    public void Send(OsdId to, PgMessage message) => Effects.Add(new SendMessage(to, message));
+    public void Send(PeerId to, PgMessage message) => Effects.Add(new SendMessage(to.Osd, Backend.Address(to, message)));
 
     public void LogEvent(PgEventLevel level, string text) => Effects.Add(new PgEvent(level, $"pg {Id} {text}"));
 
@@ -174,7 +177,7 @@ internal abstract class PgContext
 
     public void RequestUpThru() => Effects.Add(new RequestUpThru(Interval.Since));
 
-    public void RequestPgTemp(ImmutableArray<OsdId> acting) => Effects.Add(new RequestPgTemp(acting));
+    public void RequestPgTemp(ImmutableArray<PeerId> acting) => Effects.Add(new RequestPgTemp([.. acting.Select(static p => p.Osd)]));
 
     public PgInfo BuildInfo() => new()
     {
@@ -222,35 +225,24 @@ internal abstract class PgContext
 
     public PriorSet BuildPriorSet()
     {
-        HashSet<OsdId> withMissing = [.. Peers.All.Where(static p => !p.Info.HasNoMissing).Select(static p => p.Osd)];
+        HashSet<PeerId> withMissing = [.. Peers.All.Where(static p => !p.Info.HasNoMissing).Select(static p => p.Id)];
         if (!Missing.IsEmpty)
         {
             withMissing.Add(Whoami);
         }
 
-        return PriorSet.Build(Map, Interval, PastIntervals, History.LastEpochStarted, withMissing);
+        return PriorSet.Build(Map, Interval, PastIntervals, History.LastEpochStarted, withMissing, Id.Shard.IsValid ? Pool : null);
     }
 
     /// <summary>Chooses the authoritative log and the acting set. Returns null if no known replica is eligible.</summary>
     public ActingChoice? ChooseActing()
     {
-        List<(OsdId, PgInfo)> copies = [(Whoami, BuildInfo()), .. Peers.All.Select(static p => (p.Osd, p.Info))];
+        List<(PeerId, PgInfo)> copies = [(Whoami, BuildInfo()), .. Peers.All.Select(static p => (p.Id, p.Info))];
         copies =
         [
             .. copies.Select(c => WasMarkedLost(c.Item1, c.Item2) ? (c.Item1, c.Item2 with { LastBackfill = BackfillCursor.Start }) : c),
         ];
-
-        // If the primary will run an older release, choose as it would. Otherwise it would hand the role straight back, in an endless
-        // loop.
-        bool SupportsDeltaRecovery(OsdId osd) => osd == Whoami || Peers[osd].ProtocolVersion >= PgProtocol.DeltaRecovery;
-        OsdId? found = ActingChoice.FindBestInfo(copies, Whoami);
-        found = found is { } candidate && !SupportsDeltaRecovery(candidate)
-            ? ActingChoice.FindBestInfo(copies, Whoami, preferNoMissing: false)
-            : found;
-        return found is { } authority
-            ? ActingChoice.Calculate(
-                authority, copies, Interval, Pool.Size, SupportsDeltaRecovery(authority) ? Options.MaxPrimaryBehind : int.MaxValue)
-            : null;
+        return Backend.ChooseActing(copies);
     }
 
     public void MergeHistory(PgHistory history, PastIntervals past)
@@ -265,13 +257,13 @@ internal abstract class PgContext
         LastIntervalStarted = interval;
     }
 
-    public void SetBackfillTargets(ImmutableSortedSet<OsdId> targets)
+    public void SetBackfillTargets(ImmutableSortedSet<PeerId> targets)
     {
         _backfillTargets = targets;
         Replicas = [.. Interval.Acting.Where(o => o.IsValid && o != Whoami), .. targets];
     }
 
-    public Peer GetOrAddPeer(OsdId osd)
+    public Peer GetOrAddPeer(PeerId osd)
     {
         if (!Peers.Contains(osd))
         {
@@ -282,14 +274,15 @@ internal abstract class PgContext
     }
 
     /// <summary>Whether the peer can catch up from our log, without a backfill.</summary>
-    public bool CanRecoverFromLog(Peer peer) => peer.Info.IsContiguousWith(Log.Tail) && !WasMarkedLost(peer.Osd, peer.Info);
+    public bool CanRecoverFromLog(Peer peer) =>
+        peer.Info.IsContiguousWith(Log.Tail) && peer.Info.LogTail <= Log.Head && !WasMarkedLost(peer.Id, peer.Info);
 
     /// <summary>
     /// Whether the OSD was marked lost, the PG continued without the writes that only it had, and it has now returned with them. Its log
     /// may appear to match by version numbers alone, so it must be backfilled from the start.
     /// </summary>
-    private bool WasMarkedLost(OsdId osd, PgInfo info) =>
-        info.LastEpochStarted < History.LastEpochStarted && Map.GetOsd(osd) is { } state && state.LostAt > info.LastEpochStarted;
+    private bool WasMarkedLost(PeerId osd, PgInfo info) =>
+        info.LastEpochStarted < History.LastEpochStarted && Map.GetOsd(osd.Osd) is { } state && state.LostAt > info.LastEpochStarted;
 
     /// <summary>
     /// Queries a peer for its missing set, and for enough of its log to find divergent entries: none if our log contains its newest entry,
@@ -297,7 +290,7 @@ internal abstract class PgContext
     /// adopted another's divergent entries in an interval that never accepted writes.
     /// </summary>
     public void QueryMissing(Peer peer) =>
-        Send(peer.Osd, new PgQuery(QueryKind.Log, IsCommonVersion(peer.Info.LastUpdate) ? peer.Info.LastUpdate : Log.Tail)
+        Send(peer.Id, new PgQuery(QueryKind.Log, IsCommonVersion(peer.Info.LastUpdate) ? peer.Info.LastUpdate : Log.Tail)
         {
             Pg = Id, Epoch = Map.Epoch,
         });
@@ -310,12 +303,16 @@ internal abstract class PgContext
     {
         PgLog log = PgLog.From(reply.Log);
         var missing = new MissingSet(reply.Missing);
-        LogMergeResult result = LogMerger.Merge(log, missing, reply.Info.LastBackfill, Log.GetSegmentAfter(reply.Log.Tail));
+        LogMergeResult result = LogMerger.Merge(log, missing, reply.Info.LastBackfill, Log.GetSegmentAfter(reply.Log.Tail), reply.Pending);
         peer.SetMissing(reply.Info, missing, result.CommonVersion);
     }
 
-    public void LogMergeSummary(LogMergeResult result)
+    /// <summary>Adopts the authoritative log, and adds the result to a transaction.</summary>
+    public void MergeLog(LogSegment authoritative, StoreTransaction transaction)
     {
+        LogMergeResult result = LogMerger.Merge(Log, Missing, LastBackfill, authoritative, Backend.PendingVersions);
+        Backend.OnLogMerged(transaction, result);
+        PgStorage.AddLogMergeResult(transaction, Log, result, Missing);
         if (result.Divergent.Count > 0 || result.Cases != LogMergeCases.None)
         {
             LogEvent(

@@ -3,6 +3,8 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Admin;
+using Cairn.Pg.Backends;
+using Cairn.Pg.Backends.Erasure;
 using Cairn.Pg.Backfill;
 using Cairn.Pg.Clients;
 using Cairn.Pg.Effects;
@@ -30,10 +32,12 @@ internal sealed class PgCore : PgContext, IWriteObserver
 {
     private PeeringState _state;
 
-    public PgCore(PgId id, PgEnvironment environment, IntervalTracker tracker, StoredPg stored)
+    public PgCore(PgId id, PgEnvironment environment, IntervalTracker tracker, StoredPg stored, bool isStored = false)
         : base(id, environment, tracker, stored)
     {
         _state = new Reset(this);
+        Backend = id.Shard.IsValid ? new ErasureBackend(this, isStored) : new ReplicatedBackend(this);
+        Router = new MessageRouter(this);
         ObjectLocks = new ObjectLockTable(this, TryRun);
         Lease = new ReadLease(this, AreReadsWaiting, OnReadable);
         WriteReplicator = new WriteReplicator(this, ObjectLocks, this);
@@ -55,6 +59,10 @@ internal sealed class PgCore : PgContext, IWriteObserver
     }
 
     public override PeeringState State => _state;
+
+    public override PoolBackend Backend { get; }
+
+    public MessageRouter Router { get; }
 
     public ObjectLockTable ObjectLocks { get; }
 
@@ -104,6 +112,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
         History = Tracker.UpdateHistory(History);
         Durability.EndInterval();
         Reads.EndInterval();
+        Backend.EndInterval();
         Lease.EndInterval();
         RecoveryCoordinator.EndInterval();
         Recovery.EndInterval();
@@ -156,7 +165,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
         RecoveryCoordinator.OnFullnessChanged();
     }
 
-    public void ProcessNotify(OsdId from, PgNotify message)
+    public void ProcessNotify(PeerId from, PgNotify message)
     {
         Peers.SetInfo(from, message.Info, message.Epoch);
         Peers[from].ProtocolVersion = message.ProtocolVersion;
@@ -180,7 +189,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
 
             // A primary of an older release does not send its new counts.
             StatsRecount recount = new(this);
-            while (mustRecount && PrimaryProtocolVersion < PgProtocol.ReplicatedRecount && !recount.Step())
+            while (mustRecount && PrimaryProtocolVersion < PgProtocol.ReplicatedRecount && !recount.Step([]))
             {
             }
         }
@@ -202,7 +211,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
     public override void ShareHistory()
     {
         Save(new StoreTransaction());
-        foreach (OsdId osd in Replicas)
+        foreach (PeerId osd in Replicas)
         {
             Send(osd, new PgHistoryUpdate(History) { Pg = Id, Epoch = Map.Epoch });
         }

@@ -83,4 +83,11 @@ public sealed record PgOptions
 
     /// <summary>The limits on client operations.</summary>
     public OpLimits Limits { get; init; } = OpLimits.Default;
+
+    /// <summary>
+    /// The size from which a shard keeps the data of a pending write in an object. Smaller data passes through the store's WAL anyway,
+    /// where
+    /// a second copy costs less.
+    /// </summary>
+    public int MinPendingObjectBytes { get; init; } = 64 << 10;
 }

@@ -3,6 +3,7 @@ using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Backends.Erasure;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
@@ -25,7 +26,6 @@ namespace Cairn.Pg;
 public sealed class PlacementGroup
 {
     private readonly PgCore _core;
-    private readonly MessageRouter _router;
     private bool _intervalStarting;
     private bool _intervalStarted;
     private OsdMap? _mapWithoutPool;
@@ -33,11 +33,7 @@ public sealed class PlacementGroup
     /// <summary>A change of the store's fullness that arrived while the PG was ignoring inputs.</summary>
     private StoreFullnessChanged? _deferredFullness;
 
-    private PlacementGroup(PgCore core)
-    {
-        _core = core;
-        _router = new MessageRouter(core);
-    }
+    private PlacementGroup(PgCore core) => _core = core;
 
     public PgId Id => _core.Id;
 
@@ -71,7 +67,9 @@ public sealed class PlacementGroup
     /// marks it lost.
     /// </summary>
     public bool IsUnfound(ObjectId? id) =>
-        id is not null && _core.Missing.TryGet(id, out MissingItem item) && _core.MissingLocator.FindSource(id, item.Need) is null;
+        id is not null && (_core.Missing.TryGet(id, out MissingItem item)
+            ? _core.MissingLocator.FindSource(id, item.Need) is null
+            : IsActive && !_core.Backend.IsReadable(id));
 
     /// <summary>The objects for which <see cref="IsUnfound"/> is true, for <c>pg query</c>. It is empty until the PG is active.</summary>
     public IEnumerable<ObjectId> Unfound => IsActive ? _core.MissingLocator.Unfound.Select(static m => m.Object) : [];
@@ -119,8 +117,9 @@ public sealed class PlacementGroup
     /// <summary>Creates the reply to a message for a PG that does not exist on this OSD, or returns null if none is needed.</summary>
     public static PgMessage? CreateReplyForAbsentPg(PgMessage message, OsdMap map)
     {
+        const string Absent = "the PG does not exist on that OSD";
         var emptyInfo = new PgInfo { Pg = message.Pg };
-        return message switch
+        PgMessage? reply = message switch
         {
             PgQuery { Kind: QueryKind.Info } => new PgNotify(emptyInfo, PastIntervals.None, []) { Pg = message.Pg, Epoch = map.Epoch },
             PgQuery { Kind: QueryKind.Log } => new PgLogReply(emptyInfo, new LogSegment(Eversion.Zero, Eversion.Zero, [], []), [])
@@ -128,10 +127,11 @@ public sealed class PlacementGroup
                 Pg = message.Pg,
                 Epoch = map.Epoch,
             },
-            Pull pull =>
-                new PullRefused(pull.Object, pull.Version, "the PG does not exist on that OSD") { Pg = message.Pg, Epoch = map.Epoch },
+            Pull pull => new PullRefused(pull.Object, pull.Version, Absent) { Pg = message.Pg, Epoch = map.Epoch },
+            ShardRead read => new ShardReadReply(read.Sequence, Absent, default, []) { Pg = message.Pg, Epoch = map.Epoch },
             _ => null,
         };
+        return reply is null ? null : reply with { Pg = message.Pg with { Shard = message.FromShard }, FromShard = message.Pg.Shard };
     }
 
     /// <summary>
@@ -156,7 +156,7 @@ public sealed class PlacementGroup
 
         var tracker = new IntervalTracker(pg, map, environment.Mapper);
         tracker.Restore(stored.Info.History);
-        var core = new PgCore(pg, environment, tracker, stored);
+        var core = new PgCore(pg, environment, tracker, stored, isStored: true);
         core.BeginInput(now, effects);
         if (PgStorage.ConvertLegacyLog(environment.Catalog, pg) is { } conversion)
         {
@@ -195,7 +195,7 @@ public sealed class PlacementGroup
                 _core.Clients.OnClientOp(op);
                 break;
             case MessageReceived message:
-                _router.OnMessage(message.From, message.Message, canAct: _intervalStarted);
+                _core.Router.OnMessage(new PeerId(message.From, message.Message.FromShard), message.Message, canAct: _intervalStarted);
                 break;
             case Persisted persisted:
                 _core.Durability.OnPersisted(persisted.Token);
@@ -337,7 +337,7 @@ public sealed class PlacementGroup
             _core.OnFullnessChanged(missed.Fullness);
         }
 
-        _router.OnActMap();
+        _core.Router.OnActMap();
         _core.Clients.OnActMap();
         _core.SnapshotTrimmer.RunNextBatch();
     }
@@ -357,5 +357,6 @@ public sealed class PlacementGroup
         _core.SnapshotTrimmer.RunNextBatch();
         _core.Clients.OnTick();
         _core.Stats.OnTick();
+        _core.Backend.OnTick();
     }
 }

@@ -1,4 +1,5 @@
 using Cairn.Objects;
+using Cairn.Pg.Writes;
 
 namespace Cairn.Pg;
 
@@ -22,11 +23,18 @@ internal sealed class StatsRecount(PgContext pg)
         }
     }
 
-    /// <summary>Counts one batch, and after the last one replaces the PG's counts. All writes must be visible in the catalog.</summary>
+    /// <summary>Counts one batch, and after the last one replaces the PG's counts.</summary>
+    /// <param name="unapplied">All writes that are not visible in the catalog.</param>
     /// <returns><see cref="IsDone"/>.</returns>
-    public bool Step()
+    public bool Step(IEnumerable<InFlightWrite> unapplied)
     {
         IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch = pg.Catalog.ListObjects(pg.Id, _after, Batch);
+        foreach (InFlightWrite write in unapplied.Where(
+            w => w.Entry.Object.CompareTo(_after) > 0 && (batch.Count < Batch || w.Entry.Object.CompareTo(batch[^1].Id) <= 0)))
+        {
+            (_objects, _bytes) = (_objects + write.ObjectDelta, _bytes + write.ByteDelta);
+        }
+
         _objects += batch.Count(static o => !o.Stat.IsWhiteout);
         _bytes += batch.Sum(static o => (long)o.Stat.Size);
         if (batch.Count == Batch)

@@ -28,10 +28,17 @@ public class VolumeCluster : IAsyncLifetime
 
     protected virtual int Monitors => 1;
 
+    protected virtual int Osds => 4;
+
+    protected virtual string[] PoolOptions => ["--size", "3"];
+
+    protected virtual string[] Settings => [];
+
     public async ValueTask InitializeAsync()
     {
-        _cluster = await TestCluster.StartAsync(Monitors, osds: 4);
-        await _cluster.CreatePoolAsync("vms", pgs: 16);
+        _cluster = await TestCluster.StartAsync(Monitors, Osds, Settings);
+        await _cluster.CairnAsync(["pool", "create", "vms", "--pg-num", "16", .. PoolOptions]);
+        await _cluster.CairnAsync("wait", "clean");
         await StartServerAsync();
     }
 

@@ -279,7 +279,7 @@ public sealed class ScrubTests
         Scrub(cluster, deep: false, repair: false); // A shallow scrub does not read data.
         InconsistentObject found = Assert.Single(cluster.Primary[cluster.Pg].Inconsistencies);
         Assert.Equal((cluster.GetObjectId("o1"), new OsdId(0)), (found.Object, found.AuthoritativeOsd));
-        Assert.Equal(KeyValuePair.Create(new OsdId(1), ScrubErrors.ReadError), Assert.Single(found.ErrorsByOsd));
+        Assert.Equal(KeyValuePair.Create(new PeerId(new OsdId(1)), ScrubErrors.ReadError), Assert.Single(found.ErrorsByOsd));
         Scrub(cluster, deep: true, repair: true);
         Assert.Empty(cluster.Primary[cluster.Pg].Inconsistencies);
     }

@@ -7,7 +7,7 @@ namespace Cairn.Pg.Tests.Peering;
 
 public sealed class PriorSetTests
 {
-    private static readonly Interval Now = new(new Epoch(20), [new(0)], new(0), [new(0)], new(0));
+    private static readonly Interval Now = new(new Epoch(20), [new OsdId(0)], new OsdId(0), [new OsdId(0)], new OsdId(0));
 
     [Fact]
     public void One_survivor_of_an_interval_is_enough()
@@ -24,7 +24,7 @@ public sealed class PriorSetTests
     public void Survivors_with_missing_objects_are_enough_if_one_of_them_must_have_each_object(
         int[] down, int[] withMissing, bool isBlocked)
     {
-        HashSet<OsdId> missingSet = [.. withMissing.Select(static o => new OsdId(o))];
+        HashSet<PeerId> missingSet = [.. withMissing.Select(static o => new OsdId(o))];
         PriorSet prior = PriorSet.Build(CreateMapWithDown(down), Now, CreatePastIntervals(rw: true, 0, 1, 2), Epoch.None, missingSet);
         Assert.Equal(isBlocked ? [.. down.Select(static o => new OsdId(o))] : [], prior.BlockedBy);
     }

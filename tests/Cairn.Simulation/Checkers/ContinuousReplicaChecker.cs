@@ -44,8 +44,21 @@ public sealed class ContinuousReplicaChecker : IChecker
 
     private void Compare(SimCluster simCluster, SimOsd primary, PgCore pg)
     {
+        if (pg.Id.Shard.IsValid)
+        {
+            PgCore[] shards = [.. pg.Interval.Acting.Select(o => simCluster.Osds[o.Osd.Value].Process?.Find(pg.Id with { Shard = o.Shard }))
+                .Select(static host => host?.Group.Core).OfType<PgCore>().Where(core => core.Interval.Since == pg.Interval.Since)];
+            if (shards.Length == pg.Pool.Size && shards.All(static core => core.Backend.PendingVersions.Count == 0))
+            {
+                _violations.AddRange(ShardChecker.Check(
+                    pg.Pool, pg.Id, [.. shards.Select(core => simCluster.Osds[core.Whoami.Osd.Value].Disk.Store.Content[core.Id])]));
+            }
+
+            return;
+        }
+
         ModelCollection first = primary.Disk.Store.Content[pg.Id];
-        foreach (OsdId replica in pg.Replicas)
+        foreach ((OsdId replica, _) in pg.Replicas)
         {
             SimOsd osd = simCluster.Osds[replica.Value];
             bool isInSameInterval = osd.Process?.Find(pg.Id) is { } host && host.Group.Interval.Since == pg.Interval.Since;

@@ -17,7 +17,8 @@ public sealed class CorruptionChecker : IChecker
         return
             from osd in simCluster.Osds
             from collection in osd.Disk.Store.Content
-            where map.Pools.ContainsKey(collection.Key.Pool) && simCluster.PlacementCache.Map(map, collection.Key).Acting.Contains(osd.Id)
+            where map.Pools.ContainsKey(collection.Key.Pool) 
+                && simCluster.PlacementCache.GetActing(map, collection.Key).Contains((osd.Id, collection.Key))
             from copy in collection.Value.Objects
             where copy.Value.Corrupt
             select new Violation("corruption is repaired", $"{osd.Id} still has a corrupt replica of {copy.Key} in pg {collection.Key}");

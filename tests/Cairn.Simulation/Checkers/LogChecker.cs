@@ -47,19 +47,18 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
 
     private IEnumerable<string> CheckPg(SimCluster simCluster, OsdMap map, PgId pg, IEnumerable<Operation> acknowledged)
     {
-        PgMapping mapping = simCluster.PlacementCache.Map(map, pg);
         PgLog? first = null;
-        foreach (OsdId osd in mapping.Acting)
+        foreach ((OsdId osd, PgId copy) in simCluster.PlacementCache.GetActing(map, pg))
         {
             ModelStore store = simCluster.Osds[osd.Value].Disk.Store;
-            if (!store.CollectionExists(pg))
+            if (!store.CollectionExists(copy))
             {
                 continue; // The replica checker reports this.
             }
 
-            StoredPg stored = PgStorage.Read(store, pg);
+            StoredPg stored = PgStorage.Read(store, copy);
             IEnumerable<string> differences = first is null ? [] : Compare(first, stored.Log, simCluster.Options.OlderReleaseShare > 0);
-            foreach (string problem in CheckReplica(store, pg, stored).Concat(differences))
+            foreach (string problem in CheckReplica(store, copy, stored).Concat(differences))
             {
                 yield return $"{osd}: {problem}";
             }

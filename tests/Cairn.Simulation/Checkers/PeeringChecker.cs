@@ -33,7 +33,7 @@ public sealed class PeeringChecker : IChecker
         // If the pool was removed, some members may already know and have deleted their replica.
         if (core.IsActive && before is not nameof(Active) && simCluster.Monitor.Map.Pools.ContainsKey(pg.Id.Pool))
         {
-            foreach (PgCore member in GetMembers(simCluster, simOsd, core)
+            foreach (PgCore member in GetMembers(simCluster, core)
                 .Where(m => m.Interval.Since == core.Interval.Since && m.State is not ReplicaActive))
             {
                 Add(
@@ -49,7 +49,7 @@ public sealed class PeeringChecker : IChecker
         PgCore core = pg.Core;
         bool isFullyReplicated = core.Missing.IsEmpty && core.LastBackfill.IsComplete
             && core.Interval.Acting.Count(static o => o.IsValid) == core.Pool.Size
-            && GetMembers(simCluster, simOsd, core).All(
+            && GetMembers(simCluster, core).All(
                 m => m.LastBackfill.IsComplete && (m.Missing.IsEmpty || IsMissingOnlyInFlightWrites(m, core)));
         if (!isFullyReplicated)
         {
@@ -65,13 +65,13 @@ public sealed class PeeringChecker : IChecker
         member.Interval.Since > primary.Interval.Since && member.Missing.Items.All(i => primary.WriteReplicator.Find(i.Need) is not null);
 
     /// <summary>Returns the other members whose running process is the one in the primary's map.</summary>
-    private static IEnumerable<PgCore> GetMembers(SimCluster simCluster, SimOsd simOsd, PgCore primary)
+    private static IEnumerable<PgCore> GetMembers(SimCluster simCluster, PgCore primary)
     {
-        foreach (OsdId osd in primary.Interval.Acting.Where(o => o.IsValid && o != simOsd.Id))
+        foreach ((OsdId osd, ShardId shard) in primary.Interval.Acting.Where(o => o.IsValid && o != primary.Whoami))
         {
             if (simCluster.Osds[osd.Value].Process is { HasMap: true } process
                 && process.NetworkAddress == primary.Map.GetOsd(osd)?.DataAddress
-                && process.Find(primary.Id) is { } host)
+                && process.Find(primary.Id with { Shard = shard }) is { } host)
             {
                 yield return host.Group.Core;
             }

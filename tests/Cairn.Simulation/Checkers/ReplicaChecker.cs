@@ -15,13 +15,20 @@ public sealed class ReplicaChecker : IChecker
         {
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
-                foreach (Violation violation in CheckPg(simCluster, map, new PgId(pool.Id, seed)))
+                foreach (Violation violation in pool.Type == PoolType.Erasure
+                    ? CheckShards(simCluster, map, new PgId(pool.Id, seed))
+                    : CheckPg(simCluster, map, new PgId(pool.Id, seed)))
                 {
                     yield return violation;
                 }
             }
         }
     }
+
+    private static IEnumerable<Violation> CheckShards(SimCluster simCluster, OsdMap map, PgId pg) => ShardChecker.Check(
+        map.Pools[pg.Pool], pg,
+        [.. simCluster.PlacementCache.GetActing(map, pg).Select(
+            copy => simCluster.Osds[copy.Osd.Value].Disk.Store.Content.GetValueOrDefault(copy.Pg, ModelCollection.Empty))]);
 
     private static IEnumerable<Violation> CheckPg(SimCluster simCluster, OsdMap map, PgId pg)
     {

@@ -14,7 +14,7 @@ public sealed class StrayChecker : IChecker
             foreach (PgId pg in osd.Disk.Store.ListCollections())
             {
                 if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum
-                    || !simCluster.PlacementCache.Map(map, pg).Acting.Contains(osd.Id))
+                    || !simCluster.PlacementCache.GetActing(map, pg).Contains((osd.Id, pg)))
                 {
                     yield return new Violation("strays are removed", $"{osd.Id} still has a replica of pg {pg}");
                 }

@@ -16,6 +16,11 @@ public sealed record ClusterOptions
 
     public int PoolSize { get; init; } = 3;
 
+    /// <summary>k if the pool is erasure-coded, and otherwise 0.</summary>
+    public int DataShards { get; init; }
+
+    public int StripeUnitBytes { get; init; }
+
     public int PoolMinSize { get; init; } = 2;
 
     public uint PgCount { get; init; } = 4;

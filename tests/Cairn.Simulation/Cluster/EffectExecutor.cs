@@ -109,7 +109,8 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
             case RequestPgTemp s:
                 Epoch upFrom = process.UpFrom;
                 simCluster.Network.Send(
-                    simOsd.Address, Address.Monitor, () => simCluster.Monitor.OnPgTempRequest(simOsd.Id, upFrom, pg, s.Acting));
+                    simOsd.Address, Address.Monitor, () =>
+                        simCluster.Monitor.OnPgTempRequest(simOsd.Id, upFrom, pg.WithoutShard, s.Acting));
                 break;
             case RequestReservation s:
                 process.Reservations.Request(pg, s.Kind, s.Priority);
@@ -137,7 +138,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
                 break;
             case PgRemoved:
                 shard.CertificateValidator.OnRemoved(host);
-                process.StatsReporter?.Remove(pg);
+                process.StatsReporter?.Remove(pg.WithoutShard);
                 break;
             case PgEvent s:
                 simCluster.Coverage.Count("event", CoverageCounts.MaskNumbers(s.Text));

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Pg;
 using Cairn.Pg.Hosting;
 
 namespace Cairn.Simulation.Cluster;
@@ -10,6 +11,7 @@ public sealed class PlacementCache
 
     public PgMapping Map(OsdMap map, PgId pg)
     {
+        pg = pg.WithoutShard;
         if (!_cache.TryGetValue((map.Epoch, pg), out PgMapping? mapping))
         {
             _cache[(map.Epoch, pg)] = mapping = map.MapPg(pg);
@@ -17,6 +19,11 @@ public sealed class PlacementCache
 
         return mapping;
     }
+
+    /// <summary>Lists the members of a PG's acting set, with the collections that they store it in.</summary>
+    public IEnumerable<(OsdId Osd, PgId Pg)> GetActing(OsdMap map, PgId pg) =>
+        PeerId.FromSet(Map(map, pg).Acting, map.Pools[pg.Pool].Type == PoolType.Erasure).Where(static member => member.IsValid)
+            .Select(member => (member.Osd, pg with { Shard = member.Shard }));
 
     /// <summary>Returns the map along with the PGs that it maps to an OSD.</summary>
     public LocalPgMapping GetView(OsdMap map, OsdId osd)
@@ -27,11 +34,7 @@ public sealed class PlacementCache
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
                 var pg = new PgId(pool.Id, seed);
-                PgMapping mapping = Map(map, pg);
-                if (mapping.Acting.Contains(osd) || mapping.Up.Contains(osd))
-                {
-                    mine.Add((pg, mapping));
-                }
+                mine.AddRange(LocalPgMapping.ListCopies(pool, pg, Map(map, pg), osd));
             }
         }
 

@@ -34,9 +34,10 @@ public sealed record ModelCollection
         }
 
         ModelCollection rest = this with { Objects = Objects.Remove(id) };
-        return id.Snapshot != ObjectId.Head ? rest.Update(GetNextNewer(id), o => o with { Older = removed.Older })
+        return id.IsPending ? rest
+            : id.Snapshot != ObjectId.Head ? rest.Update(GetNextNewer(id), o => o with { Older = removed.Older })
             : removed.Older == 0 ? rest
-            : rest with { Objects = rest.Objects.RemoveRange(rest.Objects.Keys.Where(o => o.HeadId.Equals(id)).ToList()) };
+            : rest with { Objects = rest.Objects.RemoveRange(rest.Objects.Keys.Where(o => o.HeadId.Equals(id) && !o.IsPending).ToList()) };
     }
 
     public ObjectId GetNextNewer(ObjectId clone)

@@ -38,6 +38,7 @@ public static class TransactionApplier
     {
         TouchObject s => c.Update(s.Object, static o => o),
         WriteData s => c.Update(s.Object, o => o.Write(s.Offset, s.Data.Span)),
+        MoveData s => c.Update(s.Object, o => o.Write(s.Offset, c.Objects[s.Source].Data.AsSpan((int)s.Offset, (int)s.Length))),
         ZeroData s => c.Update(s.Object, o => o.Zero(s.Offset, s.Length)),
         TruncateData s => c.Update(s.Object, o => o.Truncate(s.Size)),
         RemoveObject s => c.Remove(s.Object),

@@ -48,8 +48,9 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
         }
     }
 
-    /// <summary>Chooses changes to the omap of an object that exists.</summary>
-    internal static ObjectOp[] ChooseOmapSteps(SeededRandom random, byte[] value) =>
+    /// <summary>Chooses changes to the omap of an object that exists, if its pool has omaps.</summary>
+    internal static ObjectOp[] ChooseOmapSteps(SimCluster simCluster, SeededRandom random, byte[] value) =>
+        simCluster.Options.DataShards > 0 ? [] :
     [
         new OmapSetOp([new($"k{random.NextBelow(24)}", value), new($"k{random.NextBelow(24)}", value)]),
         new OmapRemoveKeysOp([$"k{random.NextBelow(24)}"]),
@@ -119,7 +120,7 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
                 case < 9:
                     return [new WriteFullOp(CreateValue(isLarge))];
                 case < 12:
-                    return [new AppendOp(CreateValue(false)), .. ChooseOmapSteps(random, CreateValue(false))];
+                    return [new AppendOp(CreateValue(false)), .. ChooseOmapSteps(simCluster, random, CreateValue(false))];
                 case < 13:
                     return [new WriteOp((ulong)random.NextBelow(isLarge ? workload.LargeBytes : 24), CreateValue(false))];
                 case 13:
@@ -152,7 +153,8 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
             ulong offset = (ulong)random.NextBelow(Parts) * PartBytes;
             return random.NextBool(0.5)
                 ? [new ReadOp(offset, (ulong)random.NextInRange(1, 2 * PartBytes))]
-                : [new WriteOp(offset, CreateValue(false)), .. random.NextBool(0.1) ? ChooseOmapSteps(random, CreateValue(false)) : []];
+                : [new WriteOp(offset, CreateValue(false)), .. random.NextBool(0.1)
+                    ? ChooseOmapSteps(simCluster, random, CreateValue(false)) : []];
         }
 
         private byte[] CreateValue(bool large)

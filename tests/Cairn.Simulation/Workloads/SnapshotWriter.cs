@@ -174,7 +174,8 @@ internal sealed class SnapshotWriter
         IReadOnlyList<ObjectOp> steps = _random.NextBelow(13) switch
         {
             < 4 =>
-                [new WriteOp((ulong)_random.NextBelow(DataMax), CreateValue()), .. ObjectWorkload.ChooseOmapSteps(_random, CreateValue())],
+                [new WriteOp((ulong)_random.NextBelow(DataMax), CreateValue()), 
+                    .. ObjectWorkload.ChooseOmapSteps(_simCluster, _random, CreateValue())],
             < 6 => [new WriteFullOp(CreateValue())],
             < 8 => before.Data.Length < DataMax ? [new AppendOp(CreateValue())] : [new WriteFullOp(CreateValue())],
             8 => [new TruncateOp((ulong)_random.NextBelow(DataMax))],

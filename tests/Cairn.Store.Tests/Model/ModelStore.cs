@@ -46,7 +46,7 @@ internal sealed class ModelStore
                     _collections.TryAdd(split.Child, new ModelCollection());
                     ObjectId[] moving = [.. _collections[pg].Objects.Keys.Where(
                         o => ObjectHash.StableMod(o.Hash, split.PgNum, ObjectHash.GetPgNumMask(split.PgNum)) == split.Child.Seed)];
-                    Array.ForEach(moving, id => _collections[split.Child].Remove(id.HeadId));
+                    Array.ForEach(moving, id => _collections[split.Child].Remove(id.IsPending ? id : id.HeadId));
                     foreach (ObjectId id in moving)
                     {
                         _collections[pg].Objects.Remove(id, out ModelObject? moved);
@@ -78,7 +78,8 @@ internal sealed class ModelStore
                 text.Append(CultureInfo.InvariantCulture, $" log {version}={StoreFormatter.FormatDigest(value)}\n");
             }
 
-            foreach ((ObjectId id, ModelObject o) in collection.Objects)
+            // Pending data becomes visible when it is moved.
+            foreach ((ObjectId id, ModelObject o) in collection.Objects.Where(static o => !o.Key.IsPending))
             {
                 var stat = new ObjectStat((ulong)o.Data.Length, o.Version, o.ModifiedUnixMs) { Since = o.Since, IsWhiteout = o.IsWhiteout };
                 StoreFormatter.AppendObject(text, id, stat, o.Data, o.Xattrs, o.Omap);
@@ -101,7 +102,7 @@ internal sealed class ModelCollection
     public void Remove(ObjectId id)
     {
         Objects.Remove(id);
-        foreach (ObjectId clone in Objects.Keys.Where(o => id.Snapshot == ObjectId.Head && o.HeadId.Equals(id)).ToList())
+        foreach (ObjectId clone in Objects.Keys.Where(o => id.Snapshot == ObjectId.Head && o.HeadId.Equals(id) && !o.IsPending).ToList())
         {
             Objects.Remove(clone);
         }
@@ -143,6 +144,17 @@ internal sealed class ModelCollection
                 break;
             case RemoveObject remove:
                 Remove(remove.Object);
+                break;
+            case MoveData move:
+                byte[] moved = new byte[move.Length];
+                if (Objects.TryGetValue(move.Source, out ModelObject? holder) && (int)move.Offset < holder.Data.Length)
+                {
+                    Span<byte> held = holder.Data.AsSpan((int)move.Offset, Math.Min(moved.Length, holder.Data.Length - (int)move.Offset));
+                    held.CopyTo(moved);
+                    held.Clear();
+                }
+
+                Apply(new WriteData(move.Object, move.Offset, moved));
                 break;
             case CloneObject clone:
                 Objects.Remove(clone.Target);

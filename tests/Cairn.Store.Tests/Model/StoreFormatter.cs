@@ -73,7 +73,7 @@ internal static class StoreFormatter
             found.AddRange(page);
         }
 
-        return found.FindAll(id => id.Snapshot != skipped);
+        return found.FindAll(id => id.Snapshot != skipped && !id.IsPending);
     }
 
     private static IEnumerable<(ObjectId Id, ObjectStat Stat)> ListWithClones(

@@ -48,8 +48,12 @@ internal sealed class TransactionGenerator(int seed, int largeBytesMax = 300_000
     private StoreOp NextOp(PgId pg)
     {
         ObjectId id = PickObject(pg);
-        return _random.Next(28) switch
+        return _random.Next(33) switch
         {
+            28 => new WriteData(id.PendingId, (ulong)_random.Next(0, 200_000), NextBytes(_random.Next(1, 10_000))),
+            29 => new WriteData(id.PendingId, (ulong)_random.Next(0, 100_000), NextBytes(_random.Next(60_000, largeBytesMax))),
+            30 or 31 => new MoveData(id, id.PendingId, (ulong)_random.Next(0, 150_000), (ulong)_random.Next(0, 150_000)),
+            32 => new RemoveObject(id.PendingId),
             0 => new TouchObject(id),
             1 or 2 or 3 => new WriteData(id, (ulong)_random.Next(0, 40) * 4096, NextBytes(4096)),
             4 or 5 => new WriteData(id, (ulong)_random.Next(0, 200_000), NextBytes(_random.Next(1, 10_000))),

@@ -35,6 +35,14 @@ public sealed class PoolAdmin
             Name = name, PgNum = layout?.PgNum ?? 0, Size = layout?.Size ?? 0, MinSize = layout?.MinSize ?? 0,
             CrushRule = layout?.CrushRule ?? "", Force = force,
         };
+        if (layout?.Erasure is { } erasure)
+        {
+            create.Size = layout.Size is null ? erasure.DataShards + erasure.ParityShards
+                : throw new AdminException(ErrorCode.InvalidArgument, "the size of an erasure-coded pool follows from its profile");
+            (create.Kind, create.DataShards, create.StripeUnitBytes, create.FailureDomain) =
+                (PoolKind.Erasure, (uint)erasure.DataShards, (uint)(erasure.UnitBytes ?? 0), erasure.FailureDomain ?? "");
+        }
+
         return _monitors.ApplyAsync(new() { PoolCreate = create }, cancellationToken);
     }
 
@@ -119,7 +127,18 @@ public sealed class PoolAdmin
 /// <param name="PgNum">A fixed number of PGs. If null, the autoscaler adds PGs as the pool grows.</param>
 /// <param name="Size">The number of replicas.</param>
 /// <param name="MinSize">The number of replicas that a PG needs to serve I/O.</param>
-public sealed record PoolLayout(uint? PgNum = null, int? Size = null, int? MinSize = null, string? CrushRule = null);
+public sealed record PoolLayout(uint? PgNum = null, int? Size = null, int? MinSize = null, string? CrushRule = null)
+{
+    /// <summary>Null for a replicated pool.</summary>
+    public ErasureProfile? Erasure { get; init; }
+}
+
+/// <summary>How an erasure-coded pool stores objects. It cannot be changed later.</summary>
+/// <param name="DataShards">k, from 2 to 16.</param>
+/// <param name="ParityShards">m, from 1 to 8: how many shards can be lost.</param>
+/// <param name="UnitBytes">The stripe unit, a power of two from 4 KiB to 1 MiB. The default is 16 KiB.</param>
+/// <param name="FailureDomain">The type of CRUSH bucket that holds at most one shard of an object. The default is "host".</param>
+public sealed record ErasureProfile(int DataShards, int ParityShards, int? UnitBytes = null, string? FailureDomain = null);
 
 /// <summary>A pool. A quota of 0 means no limit.</summary>
 /// <param name="CreatedIn">The map epoch in which it was created.</param>
@@ -127,11 +146,20 @@ public sealed record PoolInfo(
     long Id, string Name, string Type, int Size, int MinSize, uint PgNum, uint PgpNum, string CrushRule, string Flags,
     ulong QuotaMaxBytes, ulong QuotaMaxObjects, uint CreatedIn, IReadOnlyDictionary<string, string> Options)
 {
+    /// <summary>k for an erasure-coded pool, and otherwise 0.</summary>
+    public int DataShards { get; init; }
+
+    /// <summary>The stripe unit of an erasure-coded pool, and otherwise 0.</summary>
+    public int StripeUnitBytes { get; init; }
+
     internal static PoolInfo From(Pool pool, OsdMap map) => new(
         pool.Id, pool.Name, $"{pool.Type}".ToLowerInvariant(), pool.Size, pool.MinSize, pool.PgNum, pool.PgpNum,
         map.Crush.Rules.GetValueOrDefault(pool.CrushRule)?.Name ?? $"{pool.CrushRule}",
         string.Join(',', Enum.GetValues<PoolFlags>().Where(f => f != PoolFlags.None && pool.Flags.HasFlag(f))).ToLowerInvariant(),
-        pool.QuotaMaxBytes, pool.QuotaMaxObjects, pool.CreatedIn.Value, pool.Options);
+        pool.QuotaMaxBytes, pool.QuotaMaxObjects, pool.CreatedIn.Value, pool.Options)
+    {
+        DataShards = pool.DataShards, StripeUnitBytes = pool.StripeUnitBytes,
+    };
 }
 
 /// <summary>What the PG autoscaler plans for a pool.</summary>

@@ -146,7 +146,7 @@ internal static class CrushCommands
             false),
         DefineRule(
             "create-erasure",
-            "Create a rule of the erasure type (indep mode), for compatibility with Ceph. Cairn does not support erasure-coded pools.",
+            "Create a rule for erasure-coded pools (indep mode).",
             true),
         Define(
             "rm", "Remove a CRUSH rule that is not used by any pool.",

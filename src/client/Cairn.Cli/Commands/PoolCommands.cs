@@ -10,12 +10,8 @@ internal static class PoolCommands
         "pool", "Manage pools.",
         Define(
             "create", "Create a pool.",
-            PoolName, Value<uint?>("--pg-num", "Fixed number of placement groups. If omitted, the autoscaler adds PGs as the pool grows."),
-            Value<int?>("--size", "Number of replicas of each object. Default: osd_pool_default_size."),
-            Value<int?>("--min-size", "Minimum number of replicas that a PG needs to serve I/O. Default: half the pool size, rounded up."),
-            Text("--rule", "CRUSH rule name."), Force("Create the pool even if there are too few OSDs to place all replicas."),
-            (cli, name, pgs, size, minSize, rule, force) =>
-                cli.ShowAsync(cli.Admin.Pools.CreateAsync(name, new PoolLayout(pgs, size, minSize, rule), force, cli.Token))),
+            PoolName, Layout(), Force("Create the pool even if there are too few OSDs to place all replicas."),
+            (cli, name, layout, force) => cli.ShowAsync(cli.Admin.Pools.CreateAsync(name, layout, force, cli.Token))),
         Define(
             "ls", "List pools.", Flag("--long -l", "Show each pool's size, PG count and CRUSH rule."),
             (cli, detail) => cli.ShowAsync(cli.Admin.Pools.ListAsync(cli.Token), pools => pools.Select(p => detail ? Format(p) : p.Name))),
@@ -53,5 +49,34 @@ internal static class PoolCommands
 
     public static string Format(PoolInfo p) =>
         $"pool {p.Id} '{p.Name}' {p.Type} size {p.Size} min_size {p.MinSize} crush_rule {p.CrushRule} pg_num {p.PgNum} pgp_num {p.PgpNum} "
-        + $"flags {p.Flags}";
+        + (p.DataShards > 0 ? $"profile {p.DataShards}+{p.Size - p.DataShards} stripe_unit {p.StripeUnitBytes} " : "") + $"flags {p.Flags}";
+
+    private static Parameter<PoolLayout> Layout()
+    {
+        Parameter<uint?> pgs =
+            Value<uint?>("--pg-num", "Fixed number of placement groups. If omitted, the autoscaler adds PGs as the pool grows.");
+        Parameter<int?> size = Value<int?>("--size", "Number of replicas of each object. Default: osd_pool_default_size.");
+        Parameter<int?> minSize = Value<int?>(
+            "--min-size", "Minimum number of OSDs that a PG needs to serve I/O. Default: half the size, rounded up, or K+1 (K if M is 1).");
+        Parameter<string> rule = Text("--rule", "CRUSH rule name.");
+        Parameter<ErasureProfile?> erasure =
+            Value<ErasureProfile?>(
+                "--erasure K+M", "Store K data shards and M parity shards instead of replicas, such as 4+2.", ParseProfile);
+        Parameter<int?> unit = Value<int?>(
+            "--unit BYTES", "Stripe unit of an erasure-coded pool. Default: 16KiB.", static text =>
+                (int)Math.Clamp(ParseBytes(text), 1, 1 << 30));
+        Parameter<string> domain = Text("--failure-domain TYPE", "Type of bucket that holds at most one shard. Default: host.");
+        return Combine([pgs, size, minSize, rule, erasure, unit, domain], cli =>
+            new PoolLayout(pgs.Get(cli), size.Get(cli), minSize.Get(cli), rule.Get(cli))
+        {
+            Erasure = erasure.Get(cli) is { } profile ? profile with { UnitBytes = unit.Get(cli), FailureDomain = domain.Get(cli) }
+                : unit.Get(cli) is null && string.IsNullOrEmpty(domain.Get(cli)) ? null
+                : throw Usage("--unit and --failure-domain require --erasure"),
+        });
+    }
+
+    private static ErasureProfile ParseProfile(string text) =>
+        text.Split('+') is [var data, var parity] && byte.TryParse(data, out byte k) && byte.TryParse(parity, out byte m)
+            ? new ErasureProfile(k, m)
+            : throw Usage($"invalid profile '{text}': expected the numbers of data and parity shards, such as 4+2");
 }

@@ -15,6 +15,7 @@ internal static class CephAliases
         "Cairn has no orchestrator. To set up a host, install the package and run 'cairn-bootstrap'; "
         + "the daemons are managed by systemd. See 'cairn host --help'";
 
+    private const string ErasureHint = "use 'cairn pool create NAME --erasure K+M'; Cairn has no named profiles";
     private const string PoolRemovalHint = "use 'cairn pool rm NAME NAME --yes-i-really-mean-it' to remove a pool and all its objects";
 
     private const string ForcedMaintenanceHint =
@@ -143,9 +144,10 @@ internal static class CephAliases
         ["osd pool delete"] = PoolRemovalHint,
         ["osd pool rm"] = PoolRemovalHint,
         ["osd pool application"] = "Cairn pools do not need an application tag",
-        ["osd pool create _ erasure"] = "Cairn supports only replicated pools, not erasure coding",
-        ["osd pool create _ _ erasure"] = "Cairn supports only replicated pools, not erasure coding",
-        ["osd pool create _ _ _ erasure"] = "Cairn supports only replicated pools, not erasure coding",
+        ["osd erasure-code-profile"] = ErasureHint,
+        ["osd pool create _ erasure"] = ErasureHint,
+        ["osd pool create _ _ erasure"] = ErasureHint,
+        ["osd pool create _ _ _ erasure"] = ErasureHint,
         ["pg dump_stuck"] =
             "use 'cairn health detail' to list unhealthy PGs, or 'cairn pg dump --state peering' to filter by state",
         ["tell"] = "use 'cairn osd ops' and 'cairn config show' to query a daemon, and 'cairn config set' to configure it",

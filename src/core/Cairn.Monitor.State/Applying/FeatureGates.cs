@@ -72,6 +72,9 @@ public static class FeatureGates
     /// </summary>
     public const uint Publications = FeatureLevel.Publications;
 
+    /// <summary>Erasure-coded pools can be created, after which an OSD whose release does not know them can no longer come up.</summary>
+    public const uint ErasureCoding = FeatureLevel.ErasureCoding;
+
     /// <summary>The highest feature level that this release can apply.</summary>
     public const uint Latest = FeatureLevel.Latest;
 
@@ -86,6 +89,7 @@ public static class FeatureGates
         VolumeCatalog => "the volume catalog",
         Administration => "draining, replacing and removing OSDs, roles, CA rotation",
         Publications => "volumes for Kubernetes",
+        ErasureCoding => "erasure-coded pools",
         _ => $"the features of level {level}",
     };
 

@@ -66,7 +66,7 @@ internal sealed class PgTargetCalculator
 
         double bytes = _pools.GetValueOrDefault(pool.Id).Counted;
         double all = weights.Keys.Sum(osd => _bytesPerOsd[osd]);
-        double share = all > 0 ? Math.Min(1, bytes * pool.Size / all) : 1;
+        double share = all > 0 ? Math.Min(1, bytes * pool.RawBytesPerByte / all) : 1;
         uint bySize = RoundDownToPowerOf2(bytes / _options.MinPgBytes);
         uint byShare = RoundDownToPowerOf2(share * weights.Count * _options.TargetPgsPerOsd / pool.Size);
         (uint target, string reason) = bySize <= byShare

@@ -27,20 +27,42 @@ internal static class PoolCreateHandler
             return ChangeResult.Exists(ErrorCode.PoolExists, $"pool '{command.Name}' already exists");
         }
 
-        if (command.Kind != PoolKind.Replicated)
+        bool isErasure = command.Kind == PoolKind.Erasure && draft.FeatureLevel >= FeatureGates.ErasureCoding;
+        if (command.Kind != PoolKind.Replicated && !isErasure)
         {
-            return ChangeResult.Invalid(ErrorCode.NotSupported, "erasure-coded pools are not supported by this release");
+            return ChangeResult.Invalid(ErrorCode.NotSupported, "erasure-coded pools are not supported until all monitors are upgraded");
         }
+
+        return (isErasure ? ErasurePools.CheckProfile(draft, command) : null) ?? AddPool(draft, command, commandId, isErasure);
+    }
+
+    /// <remarks>A pool name becomes a path component, for example in the links to attached volumes.</remarks>
+    public static bool IsValidName(string name, uint featureLevel) =>
+        name.Length is > 0 and <= MaxNameLength && name[0] != '-'
+            && (name is not ("." or "..") || featureLevel < FeatureGates.VolumeCatalog)
+            && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-');
+
+    public static CrushRule? FindRule(OsdMap map, string name) => name.Length == 0
+        ? map.Crush.Rules.Values.FirstOrDefault(r => r.Type == CrushRuleType.Replicated)
+        : map.Crush.FindRule(name);
+
+    private static ChangeResult AddPool(Draft draft, PoolCreate command, ByteString commandId, bool isErasure)
+    {
+        OsdMap map = draft.Map;
+        int k = isErasure ? (int)command.DataShards : 0;
+        map = isErasure && command.CrushRule.Length == 0 ? map with { Crush = ErasurePools.EnsureRule(draft, command) } : map;
 
         uint pgNum = command.PgNum;
         uint pgpNum = command.PgpNum == 0 ? pgNum : command.PgpNum;
-        int minSize = command.MinSize == 0 ? command.Size - (command.Size / 2) : command.MinSize;
-        if ((PoolLimits.ValidateSize(command.Size, minSize) ?? PoolLimits.ValidatePgCounts(pgNum, pgpNum)) is { } error)
+        int minSize = command.MinSize != 0 ? command.MinSize
+            : isErasure ? Math.Min(k + 1, command.Size - 1)
+            : command.Size - (command.Size / 2);
+        if ((PoolLimits.ValidateSize(command.Size, minSize, k) ?? PoolLimits.ValidatePgCounts(pgNum, pgpNum)) is { } error)
         {
             return ChangeResult.Invalid(error);
         }
 
-        if (FindRule(map, command.CrushRule) is not { } rule)
+        if (FindRule(map, isErasure ? ErasurePools.GetRuleName(command) : command.CrushRule) is not { } rule)
         {
             return ChangeResult.NotFound(
                 ErrorCode.CrushRuleNotFound,
@@ -49,7 +71,13 @@ internal static class PoolCreateHandler
                     : $"CRUSH rule '{command.CrushRule}' does not exist");
         }
 
-        if (!command.Force && PoolLimits.ValidatePlacement(draft, command.Name, command.Size, pgNum, rule) is { } tooLarge)
+        if (isErasure && ErasurePools.CheckRule(rule) is { } wrongRule)
+        {
+            return wrongRule;
+        }
+
+        if (!command.Force
+            && PoolLimits.ValidatePlacement(draft, command.Name, command.Size, pgNum, rule, map: map, dataShards: k) is { } tooLarge)
         {
             return ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge);
         }
@@ -59,7 +87,10 @@ internal static class PoolCreateHandler
         {
             Id = id,
             Name = command.Name,
+            Type = isErasure ? PoolType.Erasure : PoolType.Replicated,
             Size = command.Size,
+            DataShards = k,
+            StripeUnitBytes = isErasure ? ErasurePools.GetUnitBytes(command) : 0,
             MinSize = minSize,
             PgNum = pgNum,
             PgpNum = pgpNum,
@@ -77,14 +108,4 @@ internal static class PoolCreateHandler
         Volumes.CatalogLoader.OnPoolCreated(draft, id);
         return ChangeResult.Ok($"created pool '{pool.Name}'") with { Pool = id };
     }
-
-    /// <remarks>A pool name becomes a path component, for example in the links to attached volumes.</remarks>
-    public static bool IsValidName(string name, uint featureLevel) =>
-        name.Length is > 0 and <= MaxNameLength && name[0] != '-'
-            && (name is not ("." or "..") || featureLevel < FeatureGates.VolumeCatalog)
-            && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-');
-
-    public static CrushRule? FindRule(OsdMap map, string name) => name.Length == 0
-        ? map.Crush.Rules.Values.FirstOrDefault(r => r.Type == CrushRuleType.Replicated)
-        : map.Crush.FindRule(name);
 }

@@ -12,8 +12,11 @@ internal static class PoolLimits
 
     private const int MaxSize = 16;
 
-    public static string? ValidateSize(int size, int minSize) =>
-        size is < 1 or > MaxSize ? $"pool size must be between 1 and {MaxSize}, not {size}"
+    /// <param name="dataShards">0 for a replicated pool.</param>
+    public static string? ValidateSize(int size, int minSize, int dataShards = 0) =>
+        dataShards > 0
+            ? (minSize < dataShards || minSize > size ? $"min_size must be between {dataShards} (k) and {size} (k+m), not {minSize}" : null)
+        : size is < 1 or > MaxSize ? $"pool size must be between 1 and {MaxSize}, not {size}"
         : minSize < 1 || minSize > size ? $"min_size must be between 1 and the pool size ({size}), not {minSize}"
         : null;
 
@@ -23,13 +26,16 @@ internal static class PoolLimits
         : null;
 
     /// <summary>Returns the reason why the existing OSDs cannot accommodate the pool, or null if they can.</summary>
-    public static string? ValidatePlacement(Draft draft, string name, int size, uint pgNum, CrushRule rule, long replaced = -1)
+    public static string? ValidatePlacement(
+        Draft draft, string name, int size, uint pgNum, CrushRule rule, long replaced = -1, OsdMap? map = null, int dataShards = 0)
     {
-        OsdMap map = draft.Map;
+        map ??= draft.Map;
         int placeable = CountPlaceableReplicas(map, rule, size, draft.FeatureLevel, ChooseArgs.DefaultSet, out _);
         if (placeable < size)
         {
-            return $"pool '{name}' needs {size} replica(s), but CRUSH rule '{rule.Name}' can place only {placeable} on the existing OSDs";
+            return dataShards > 0
+                ? ErasurePools.DescribeShortage(name, dataShards, size, rule, placeable)
+                : $"pool '{name}' needs {size} replica(s), but CRUSH rule '{rule.Name}' can place only {placeable} on the existing OSDs";
         }
 
         long osds = map.Osds.Count(o => o is { Destroyed: false });

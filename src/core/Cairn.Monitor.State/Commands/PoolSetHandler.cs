@@ -42,6 +42,9 @@ internal static class PoolSetHandler
 
     private static (Pool? Changed, ChangeResult? Problem) ApplyChange(Draft draft, Pool pool, PoolSet command) => command.Variable switch
     {
+        "size" or "k" or "m" or "stripe_unit" or "erasure_code_profile" when pool.Type == PoolType.Erasure => (null, ChangeResult.Refused(
+            ErrorCode.InvalidArgument,
+            $"the profile of erasure-coded pool '{pool.Name}' cannot be changed; create another pool, and copy the data to it")),
         "size" => SetSize(draft, pool, command),
         "min_size" => SetMinSize(pool, command),
         "pg_num" => SetPgNum(draft, pool, command),
@@ -96,7 +99,7 @@ internal static class PoolSetHandler
 
     private static (Pool?, ChangeResult?) SetMinSize(Pool pool, PoolSet command) =>
         !TryParseNumber(command.Value, out uint requested) ? CreateValueError(command, "a number of replicas")
-        : PoolLimits.ValidateSize(pool.Size, (int)requested) is { } error ? (null, ChangeResult.Invalid(error))
+        : PoolLimits.ValidateSize(pool.Size, (int)requested, pool.DataShards) is { } error ? (null, ChangeResult.Invalid(error))
         : (pool with { MinSize = (int)requested }, null);
 
     private static (Pool?, ChangeResult?) SetPgNum(Draft draft, Pool pool, PoolSet command)
@@ -158,6 +161,7 @@ internal static class PoolSetHandler
         CrushRule? crushRule = draft.Map.Crush.FindRule(command.Value);
         return crushRule is null
             ? (null, ChangeResult.NotFound(ErrorCode.CrushRuleNotFound, $"CRUSH rule '{command.Value}' does not exist"))
+            : pool.Type == PoolType.Erasure && ErasurePools.CheckRule(crushRule) is { } wrongRule ? (null, wrongRule)
             : !command.Force && PoolLimits.ValidatePlacement(draft, pool.Name, pool.Size, pool.PgNum, crushRule, pool.Id) is { } tooLarge
                 ? (null, ChangeResult.Refused(ErrorCode.PlacementImpossible, tooLarge))
             : (pool with { CrushRule = crushRule.Id }, null);

@@ -117,6 +117,7 @@ internal static class PgHealth
         string acting = string.Join(",", view.Mapping.Acting.Select(o => o.IsValid ? o.Value.ToString(CultureInfo.InvariantCulture) : "-"));
         string blocked =
             view.Stat is { BlockedBy.Count: > 0 } stat ? $", blocked by {string.Join(",", stat.BlockedBy.Select(o => $"osd.{o}"))}" : "";
-        return $"pg {view.Pg} is {view.State}, acting [{acting}]{blocked}";
+        string holes = string.Join(",", view.Mapping.Acting.Index().Where(static o => !o.Item.IsValid).Select(static o => o.Index));
+        return $"pg {view.Pg} is {view.State}, acting [{acting}]{(holes.Length > 0 ? $", missing shard(s) {holes}" : "")}{blocked}";
     }
 }

@@ -45,7 +45,7 @@ internal static class PoolMetrics
                 id,
                 ("name", pool.Name),
                 ("type", isErasure ? "erasure" : "replicated"),
-                ("description", isErasure ? "" : $"replica:{pool.Size}"),
+                ("description", isErasure ? $"ec:{pool.DataShards}+{pool.Size - pool.DataShards}" : $"replica:{pool.Size}"),
                 ("compression_mode", "none"));
         }
 
@@ -110,7 +110,7 @@ internal static class PoolMetrics
     /// <param name="Rates">The I/O rates, or null if no PG has reported.</param>
     private sealed record PoolView((string, string) Id, Pool Pool, PgSummary Summary, ulong? AvailableBytes, IoRates? Rates)
     {
-        public double UsedBytes => (double)Summary.Bytes * Pool.Size;
+        public double UsedBytes => Summary.Bytes * Pool.RawBytesPerByte;
 
         /// <summary>The PG counts for each individual state name.</summary>
         public ILookup<string, uint> States { get; } = Summary.States

@@ -93,6 +93,8 @@ internal static class NamespaceValidator
             ? $"{osd} is running an older release that does not fence stale volume handles; upgrade it"
         : !SupportsFeatureLevel(level, FeatureGates.Publications) && draft.Map.Namespaces.Values.Any(static n => !n.Publications.IsEmpty)
             ? $"{osd} is running an older release that denies hosts access to published volumes; upgrade it"
+        : !SupportsFeatureLevel(level, FeatureGates.ErasureCoding) && draft.Map.Pools.Values.Any(static p => p.Type == PoolType.Erasure)
+            ? $"{osd} is running an older release that does not support erasure-coded pools; upgrade it"
         : null;
 
     /// <summary>Refuses a command if the namespace has changed since the caller saw it, and reports its current state.</summary>

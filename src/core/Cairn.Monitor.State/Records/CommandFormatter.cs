@@ -56,8 +56,8 @@ public static partial class CommandFormatter
         Action.OsdMaintenance => FormatMaintenance(command.OsdMaintenance),
         Action.SetFullRatios => FormatRatios(command.SetFullRatios),
 
-        Action.PoolCreate when command.PoolCreate is var pool =>
-            $"pool create {pool.Name} --size {pool.Size}{(pool.Autoscale ? "" : $" --pg-num {pool.PgNum}")}{FormatForceFlag(pool.Force)}",
+        Action.PoolCreate when command.PoolCreate is var pool => $"pool create {pool.Name} {FormatRedundancy(pool)}"
+            + $"{(pool.Autoscale ? "" : $" --pg-num {pool.PgNum}")}{FormatForceFlag(pool.Force)}",
         Action.PoolRemove => $"pool rm {command.PoolRemove.Name} {command.PoolRemove.ConfirmName}"
             + FormatConfirmFlag(command.PoolRemove.Confirm) + FormatForceFlag(command.PoolRemove.Force),
         Action.PoolRename => $"pool rename {command.PoolRename.Name} {command.PoolRename.NewName}",
@@ -139,6 +139,9 @@ public static partial class CommandFormatter
             ? $"host maintenance {(command.Release ? "exit" : "enter")}"
             : $"osd {(command.Release ? "un" : "")}set-group noout")
         + $" {(command.DisplayName.Length > 0 ? command.DisplayName : FormatList(command.Osds))}{FormatForceFlag(command.Force)}";
+
+    private static string FormatRedundancy(PoolCreate pool) =>
+        pool.Kind == PoolKind.Erasure ? $"--erasure {pool.DataShards}+{pool.Size - pool.DataShards}" : $"--size {pool.Size}";
 
     private static string FormatRatios(SetFullRatios ratios) =>
         "osd set-ratios"

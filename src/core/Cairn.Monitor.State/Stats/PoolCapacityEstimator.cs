@@ -35,6 +35,6 @@ public static class PoolCapacityEstimator
             least = Math.Min(least, available * pgs.Count / share);
         }
 
-        return double.IsFinite(least) ? (ulong)least : null;
+        return double.IsFinite(least) ? (ulong)(least * Math.Max(1, map.Pools[pgs.First().Pg.Pool].DataShards)) : null;
     }
 }

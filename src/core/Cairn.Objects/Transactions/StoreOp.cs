@@ -25,6 +25,13 @@ public sealed record TouchObject(ObjectId Object) : PerObjectStoreOp(Object);
 /// <summary>Writes data, creating the object and growing it as needed; a gap reads as zeroes.</summary>
 public sealed record WriteData(ObjectId Object, ulong Offset, ReadOnlyMemory<byte> Data) : PerObjectStoreOp(Object);
 
+/// <summary>
+/// Like <see cref="WriteData"/>, with the data that <paramref name="Source"/> has in the same range, which is not copied. The source must
+/// be
+/// the object's <see cref="ObjectId.PendingId"/>, and is left with a hole.
+/// </summary>
+public sealed record MoveData(ObjectId Object, ObjectId Source, ulong Offset, ulong Length) : PerObjectStoreOp(Object);
+
 /// <summary>Zeroes a range and frees its space; grows the object if the range ends past its end.</summary>
 public sealed record ZeroData(ObjectId Object, ulong Offset, ulong Length) : PerObjectStoreOp(Object);
 

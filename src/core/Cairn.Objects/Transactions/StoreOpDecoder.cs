@@ -17,7 +17,7 @@ internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
             StoreOpTag.CreateCollection => new CreateCollection(),
             StoreOpTag.RemoveCollection => new RemoveCollection(),
             StoreOpTag.SplitCollection =>
-                new SplitCollection(new PgId(reader.ReadVarInt(), reader.ReadVarUInt32()), reader.ReadVarUInt32()),
+                new SplitCollection(PgId.FromShardedSeed(reader.ReadVarInt(), reader.ReadVarUInt32()), reader.ReadVarUInt32()),
             StoreOpTag.SetMeta => new SetMeta(reader.ReadString(), reader.ReadBytes().ToArray()),
             StoreOpTag.RemoveMeta => new RemoveMeta(reader.ReadString()),
             StoreOpTag.RemoveMetaRange => new RemoveMetaRange(reader.ReadString(), reader.ReadString()),
@@ -25,7 +25,7 @@ internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
             StoreOpTag.RemoveLog => new RemoveLog(ReadVersion(ref reader)),
             StoreOpTag.TrimLog => new TrimLog(ReadVersion(ref reader)),
             StoreOpTag.ClearLog => new ClearLog(),
-            (>= StoreOpTag.TouchObject and <= StoreOpTag.ClearOmap) or StoreOpTag.SetSnapshotInfo =>
+            (>= StoreOpTag.TouchObject and <= StoreOpTag.ClearOmap) or StoreOpTag.SetSnapshotInfo or StoreOpTag.MoveData =>
                 DecodeObjectOp(tag, ReadObjectId(ref reader), ref reader),
             _ => throw new MalformedDataException($"unknown store operation {(byte)tag}"),
         };
@@ -35,6 +35,7 @@ internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
     {
         StoreOpTag.TouchObject => new TouchObject(id),
         StoreOpTag.WriteData => new WriteData(id, reader.ReadVarUInt(), data(reader.ReadCount(int.MaxValue))),
+        StoreOpTag.MoveData => new MoveData(id, ReadObjectId(ref reader), reader.ReadVarUInt(), reader.ReadVarUInt()),
         StoreOpTag.ZeroData => new ZeroData(id, reader.ReadVarUInt(), reader.ReadVarUInt()),
         StoreOpTag.TruncateData => new TruncateData(id, reader.ReadVarUInt()),
         StoreOpTag.RemoveObject => new RemoveObject(id),

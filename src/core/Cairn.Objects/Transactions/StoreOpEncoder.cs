@@ -20,7 +20,7 @@ internal struct StoreOpEncoder
             case SplitCollection split:
                 WriteTag(StoreOpTag.SplitCollection, writer);
                 writer.WriteVarInt(split.Child.Pool);
-                writer.WriteVarUInt(split.Child.Seed);
+                writer.WriteVarUInt(split.Child.ShardedSeed);
                 writer.WriteVarUInt(split.PgNum);
                 break;
             case SetMeta set:
@@ -82,6 +82,12 @@ internal struct StoreOpEncoder
                 WriteHeader(StoreOpTag.WriteData, op, writer);
                 writer.WriteVarUInt(write.Offset);
                 writer.WriteVarUInt((ulong)write.Data.Length);
+                break;
+            case MoveData move:
+                WriteHeader(StoreOpTag.MoveData, op, writer);
+                WriteObjectId(move.Source, writer);
+                writer.WriteVarUInt(move.Offset);
+                writer.WriteVarUInt(move.Length);
                 break;
             case ZeroData zero:
                 WriteHeader(StoreOpTag.ZeroData, op, writer);

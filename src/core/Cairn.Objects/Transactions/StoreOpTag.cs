@@ -29,4 +29,5 @@ internal enum StoreOpTag : byte
     TrimLog = 22,
     ClearLog = 23,
     SetSnapshotInfo = 24,
+    MoveData = 25,
 }

@@ -51,6 +51,12 @@ internal sealed class AdminCommandHandler(
 
     private void MarkUnfoundAsLost(bool delete)
     {
+        if (!delete && !pg.Backend.HasWholeCopies)
+        {
+            pg.LogEvent(PgEventLevel.Warning, "cannot revert objects in an erasure-coded pool; they can only be deleted");
+            return;
+        }
+
         MissingItem[] unfound = [.. missingLocator.Unfound];
         if (unfound.Length > 0)
         {
@@ -81,7 +87,7 @@ internal sealed class AdminCommandHandler(
         var entry = new LogEntry(LogEntryKind.LostDelete, item.Object, writeReplicator.NextVersion, item.Need, default, pg.Now.UnixMs);
         var changes = new StoreTransaction().Add(new RemoveObject(item.Object));
         StoreTransaction missingUpdate = RemoveFromMissing(item.Object);
-        foreach (OsdId osd in pg.Replicas)
+        foreach (PeerId osd in pg.Replicas)
         {
             pg.Peers[osd].Missing?.Remove(item.Object);
         }
@@ -94,7 +100,7 @@ internal sealed class AdminCommandHandler(
     {
         var entry = new LogEntry(LogEntryKind.LostRevert, item.Object, writeReplicator.NextVersion, item.Need, default, pg.Now.UnixMs);
         StoreTransaction missingUpdate = RemoveFromMissing(item.Object);
-        foreach (OsdId osd in pg.Replicas)
+        foreach (PeerId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
             if (peer.LastBackfillStarted.Covers(item.Object))

@@ -1,38 +1,45 @@
-using System.Collections.Immutable;
-using Cairn.Maps;
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
-using Cairn.Pg.Log;
+using Cairn.Pg.Effects;
+using Cairn.Pg.Info;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
+using Cairn.Pg.Ops;
 using Cairn.Pg.Peering;
+using Cairn.Pg.Recovery;
 using Cairn.Pg.Scrub;
 
 namespace Cairn.Pg.Backends;
 
-/// <summary>
-/// The logic that is specific to replicated pools, where all replicas of a PG are identical: what each replica receives of a write, which
-/// can be a recovery source, how divergent changes are rolled back, and how replicas are compared. Erasure coding will have a counterpart
-/// to this class.
-/// </summary>
-internal static class ReplicatedBackend
+/// <summary>The backend of a replicated pool, in which all copies of a PG are identical.</summary>
+internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
 {
-    /// <summary>
-    /// Returns the part of a write that a replica receives. A replica that does not have the object yet only logs the change. If backfill
-    /// has not reached the object, nothing else is needed. If the object is missing on the replica, the change is added to what it is
-    /// missing and is pushed during recovery.
-    /// </summary>
-    public static RepOp GetRepOpForPeer(Peer peer, RepOp write)
-    {
-        LogEntry entry = write.Entry;
-        if (!peer.LastBackfillStarted.Covers(entry.Object))
-        {
-            return write with { Transaction = new StoreTransaction(), LogOnly = true };
-        }
+    public override int DataShards => 1;
 
-        return entry.Kind == LogEntryKind.Modify && peer.Missing!.TryGet(entry.Object, out MissingItem item)
-            ? write with { Transaction = new StoreTransaction(), LogOnly = true, Have = item.Have }
-            : write;
+    public override IObjectCatalog Catalog => pg.Environment.Catalog;
+
+    /// <remarks>
+    /// Below min_size no clients are served. If that counted, this replica would be preferred over one that returns with writes that it
+    /// missed.
+    /// </remarks>
+    public override bool IsActivationBinding => pg.HasMinSize;
+
+    public override IEnumerable<MissingItem> Unfound => pg.Missing.Items.Where(m => FindSource(m.Object, m.Need, mayGuess: true) is null);
+
+    public override ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies)
+    {
+        // If the primary will run an older release, choose as it would. Otherwise it would hand the role straight back, in an endless
+        // loop.
+        bool SupportsDeltaRecovery(PeerId osd) => osd == pg.Whoami || pg.Peers[osd].ProtocolVersion >= PgProtocol.DeltaRecovery;
+        PeerId? found = ActingChoice.FindBestInfo(copies, pg.Whoami);
+        found = found is { } candidate && !SupportsDeltaRecovery(candidate)
+            ? ActingChoice.FindBestInfo(copies, pg.Whoami, preferNoMissing: false)
+            : found;
+        return found is { } authority
+            ? ActingChoice.Calculate(
+                authority, copies, pg.Interval, pg.Pool.Size, SupportsDeltaRecovery(authority) ? pg.Options.MaxPrimaryBehind : int.MaxValue)
+            : null;
     }
 
     /// <summary>
@@ -40,11 +47,11 @@ internal static class ReplicatedBackend
     /// a complete copy; otherwise the write waits for recovery. It also waits if any peer runs an older release, which as the next primary
     /// might choose the log of a replica that has the write's log entry but not its data.
     /// </summary>
-    public static bool CanWriteDegraded(PgContext pg, ObjectId id)
+    public override bool CanWriteDegraded(ObjectId id)
     {
         int completeCopies = pg.Interval.ActingCount;
         bool isDegraded = false, isAnyOlder = false;
-        foreach (OsdId osd in pg.Replicas)
+        foreach (PeerId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
             isAnyOlder |= peer.ProtocolVersion < PgProtocol.DeltaRecovery;
@@ -65,13 +72,29 @@ internal static class ReplicatedBackend
         return !isDegraded || (!isAnyOlder && completeCopies >= Math.Max(2, pg.Pool.MinSize));
     }
 
-    /// <summary>
-    /// Finds a source for reading or recovering an object: any peer that has it, according to its log and its replies. Prefers the acting
-    /// set.
-    /// </summary>
-    public static OsdId? FindRecoverySource(PgContext pg, ObjectId id, Eversion need)
+    public override void Read(ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
     {
-        foreach (OsdId osd in pg.Replicas)
+        var data = new ReadOnlyMemory<byte>[extents.Count];
+        int left = data.Length;
+        string? error = null;
+        for (int i = 0; i < data.Length; i++)
+        {
+            int index = i;
+            pg.Reads.Read(state, extents[i].Offset, (int)extents[i].Length, ReadPurpose.Client, read =>
+            {
+                error ??= read.Error ?? (read.Data is null ? "object data not found" : null);
+                data[index] = read.Data ?? default;
+                if (--left == 0)
+                {
+                    callback(error, data);
+                }
+            });
+        }
+    }
+
+    public override PeerId? FindSource(ObjectId id, Eversion need, bool mayGuess)
+    {
+        foreach (PeerId osd in pg.Replicas)
         {
             if (pg.Peers.TryGet(osd, out Peer? replica) && replica.HasObject(id, need))
             {
@@ -79,107 +102,18 @@ internal static class ReplicatedBackend
             }
         }
 
-        foreach (Peer peer in pg.Peers.All)
-        {
-            if (peer.HasObject(id, need))
-            {
-                return peer.Osd;
-            }
-        }
-
-        return null;
+        return (pg.Peers.All.FirstOrDefault(p => p.HasObject(id, need))
+            ?? pg.Peers.All.FirstOrDefault(p => mayGuess && pg.MissingLocator.MightHaveObject(p, id, need)))?.Id;
     }
 
-    /// <summary>
-    /// Rolls back an object's local changes that are not in the authoritative log. The local copy cannot be reverted, so it is removed, and
-    /// the prior version is marked missing until it is recovered.
-    /// </summary>
-    /// <param name="first">The oldest of the divergent changes.</param>
-    public static void RollBackDivergent(ObjectId id, LogEntry first, MissingSet missing, LogMergeResult result)
-    {
-        if (result.AffectedObjects.Contains(id))
-        {
-            result.Cases |= LogMergeCases.UndoneByNewer;
-            // A newer change replaces the object anyway, but it was not based on the local copy.
-            missing.ReviseHave(id, Eversion.Zero);
-            return;
-        }
+    public override void BuildPush(
+        ObjectId id, Eversion version, DeltaBase since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback) =>
+        PushBuilder.Build(pg, id, version, since, ahead, from, callback);
 
-        result.AffectedObjects.Add(id);
-        if (first.PriorVersion == Eversion.Zero)
-        {
-            result.Cases |= LogMergeCases.UndoneCreation;
-            missing.Remove(id);
-            result.Removed.Add(id);
-        }
-        else if (missing.TryGet(id, out MissingItem item))
-        {
-            if (item.Have == first.PriorVersion)
-            {
-                result.Cases |= LogMergeCases.UndoneMissing;
-                missing.Remove(id);
-            }
-            else
-            {
-                result.Cases |= LogMergeCases.UndoneToOlderMissing;
-                missing.Set(new MissingItem(id, first.PriorVersion, item.Have));
-            }
-        }
-        else
-        {
-            result.Cases |= LogMergeCases.UndoneChange;
-            missing.Set(new MissingItem(id, first.PriorVersion, Eversion.Zero));
-            result.Removed.Add(id);
-        }
-    }
+    public override ScrubEntry AddToDigest(ScrubEntry entry, ScrubRequest request, ulong offset, ReadOnlyMemory<byte> data) =>
+        entry with { DataDigest = Crc32C.Append(entry.DataDigest, data.Span) };
 
-    /// <summary>Compares the scrub results of all replicas of an object, which must be identical.</summary>
-    /// <returns>The inconsistency, or null if there is none.</returns>
-    public static InconsistentObject? FindInconsistency(
-        ObjectId id, OsdId primary, SortedDictionary<OsdId, ScrubEntry> copies, IEnumerable<OsdId> all)
-    {
-        ScrubEntry? good = SelectAuthoritative(primary, copies);
-        var bad = ImmutableSortedDictionary.CreateBuilder<OsdId, ScrubErrors>();
-        OsdId? source = null;
-        foreach (OsdId osd in all)
-        {
-            ScrubErrors errors = !copies.TryGetValue(osd, out ScrubEntry copy) ? ScrubErrors.Missing
-                : copy.ReadFailed ? ScrubErrors.ReadError
-                : good is { } reference ? CompareEntries(copy, reference) : ScrubErrors.None;
-            if (errors != ScrubErrors.None)
-            {
-                bad[osd] = errors;
-            }
-            else if (source is null || osd == primary)
-            {
-                source = osd;
-            }
-        }
-
-        return bad.Count == 0 ? null : new InconsistentObject(id, source, good?.Version ?? Eversion.Zero, bad.ToImmutable());
-    }
-
-    /// <summary>Selects the entry that most readable replicas agree on. Ties go to the newest version, then to the primary.</summary>
-    private static ScrubEntry? SelectAuthoritative(OsdId primary, SortedDictionary<OsdId, ScrubEntry> copies)
-    {
-        var readable = copies.Where(static c => !c.Value.ReadFailed).ToList();
-        return readable.Count == 0
-            ? null
-            : readable.GroupBy(static c => c.Value)
-                .OrderByDescending(static g => g.Count())
-                .ThenByDescending(static g => g.Key.Version)
-                .ThenByDescending(g => g.Any(c => c.Key == primary))
-                .First().Key;
-    }
-
-    private static ScrubErrors CompareEntries(ScrubEntry copy, ScrubEntry good)
-    {
-        ScrubErrors errors = ScrubErrors.None;
-        errors |= copy.Version != good.Version ? ScrubErrors.VersionMismatch : 0;
-        errors |= copy.Size != good.Size ? ScrubErrors.SizeMismatch : 0;
-        errors |= copy.XattrDigest != good.XattrDigest ? ScrubErrors.XattrMismatch : 0;
-        errors |= copy.OmapDigest != good.OmapDigest ? ScrubErrors.OmapMismatch : 0;
-        errors |= copy.DataDigest != good.DataDigest ? ScrubErrors.DataMismatch : 0;
-        return errors;
-    }
+    public override InconsistentObject? FindInconsistency(
+        ObjectId id, SortedDictionary<PeerId, ScrubEntry> copies, IEnumerable<PeerId> all) =>
+        ScrubMapComparer.CompareCopies(id, pg.Whoami, copies, all);
 }

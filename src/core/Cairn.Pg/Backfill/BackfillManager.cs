@@ -23,14 +23,14 @@ internal sealed class BackfillManager(
     /// <summary>Whether any backfill target is still incomplete.</summary>
     public bool IsNeeded => IncompleteTargets.Any();
 
-    public IEnumerable<OsdId> IncompleteTargets => pg.BackfillTargets.Where(o => pg.Peers[o].Info.IsIncomplete);
+    public IEnumerable<PeerId> IncompleteTargets => pg.BackfillTargets.Where(o => pg.Peers[o].Info.IsIncomplete);
 
     public void EndInterval() => _tasks.Clear();
 
     public void Start() => _tasks.AddRange(IncompleteTargets.Where(o => FindTask(o) is null)
         .Select(o => new BackfillTask(pg, locks, writeReplicator, recoveryManager, scheduler, this, pg.Peers[o])));
 
-    public BackfillTask? FindTask(OsdId osd) => _tasks.Find(t => t.Osd == osd);
+    public BackfillTask? FindTask(PeerId osd) => _tasks.Find(t => t.Osd == osd);
 
     public void Advance()
     {

@@ -11,7 +11,7 @@ namespace Cairn.Pg.Backfill;
 /// </summary>
 internal sealed class BackfillReceiver(PgContext pg)
 {
-    public void OnScan(OsdId from, BackfillScan message)
+    public void OnScan(PeerId from, BackfillScan message)
     {
         if (!IsFromPrimary(from))
         {
@@ -27,7 +27,7 @@ internal sealed class BackfillReceiver(PgContext pg)
         });
     }
 
-    public void OnRemove(OsdId from, BackfillRemove message)
+    public void OnRemove(PeerId from, BackfillRemove message)
     {
         if (!IsFromPrimary(from))
         {
@@ -44,7 +44,7 @@ internal sealed class BackfillReceiver(PgContext pg)
             transaction, () => pg.Send(from, new BackfillRemoveReply(message.Sequence) { Pg = pg.Id, Epoch = pg.Map.Epoch }));
     }
 
-    public void OnProgress(OsdId from, BackfillProgress message)
+    public void OnProgress(PeerId from, BackfillProgress message)
     {
         if (!IsFromPrimary(from))
         {
@@ -66,5 +66,5 @@ internal sealed class BackfillReceiver(PgContext pg)
             () => pg.Send(from, new BackfillProgressReply(message.LastBackfill) { Pg = pg.Id, Epoch = pg.Map.Epoch }));
     }
 
-    private bool IsFromPrimary(OsdId from) => pg.State is ReplicaActive && from == pg.Interval.Primary;
+    private bool IsFromPrimary(PeerId from) => pg.State is ReplicaActive && from == pg.Interval.Primary;
 }

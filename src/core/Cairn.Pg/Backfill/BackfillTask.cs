@@ -61,7 +61,7 @@ internal sealed class BackfillTask
         _digestUpTo = _completedUpTo.Last;
     }
 
-    public OsdId Osd => _target.Osd;
+    public PeerId Osd => _target.Id;
 
     public bool IsFinished { get; private set; }
 
@@ -281,7 +281,7 @@ internal sealed class BackfillTask
         }
 
         _outstanding.Add(local.Object);
-        _recoveryManager.StartPush(local.Object, since, [_target.Osd], done =>
+        _recoveryManager.StartPush(local.Object, since, [_target.Id], done =>
         {
             if (done)
             {
@@ -308,7 +308,7 @@ internal sealed class BackfillTask
     private bool TryPushClones(ObjectId id, Eversion since)
     {
         _isPushingClones = true;
-        if (_recoveryManager.TryStartClonePush(id, since, [_target.Osd], has => OnClonesPushed(id, has)))
+        if (_recoveryManager.TryStartClonePush(id, since, [_target.Id], has => OnClonesPushed(id, has)))
         {
             return true;
         }
@@ -347,14 +347,14 @@ internal sealed class BackfillTask
     private void SendRemoval(ulong sequence, IReadOnlyList<ObjectId> objects)
     {
         _removals[sequence] = (objects, _pg.NowMs);
-        _pg.Send(_target.Osd, new BackfillRemove(objects, sequence) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
+        _pg.Send(_target.Id, new BackfillRemove(objects, sequence) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
     }
 
     private void RequestScan()
     {
         _isScanning = true;
         _scanSentAtMs = _pg.NowMs;
-        _pg.Send(_target.Osd, new BackfillScan(_digestUpTo, _pg.Options.MaxBackfillScan) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
+        _pg.Send(_target.Id, new BackfillScan(_digestUpTo, _pg.Options.MaxBackfillScan) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
     }
 
     private void MarkScanned(BackfillCursor cursor)
@@ -399,6 +399,6 @@ internal sealed class BackfillTask
         _completedSinceReport = 0;
         _reportedUpTo = _completedUpTo;
         _finishSentAtMs = _pg.NowMs;
-        _pg.Send(_target.Osd, new BackfillProgress(_completedUpTo, _pg.ObjectCount, _pg.Bytes) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
+        _pg.Send(_target.Id, new BackfillProgress(_completedUpTo, _pg.ObjectCount, _pg.Bytes) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
     }
 }

@@ -43,7 +43,7 @@ internal sealed class ClientOpDispatcher
     {
         (_pg, _locks, _lease, _writeReplicator, _recovery, _coordinator) = (pg, locks, lease, writeReplicator, recovery, coordinator);
         _replies = new OpReplySender(pg, writeReplicator);
-        var executor = new OpExecutor(pg.Catalog, pg.Id, () => pg.Options.Limits);
+        var executor = new OpExecutor(pg.Backend.ClientCatalog, pg.Id, () => pg.Options.Limits);
         var data = new ObjectDataFetcher(pg, recovery);
         _reads = new ClientReadHandler(pg, lease, writeReplicator, Counters, executor, locks, _replies, data);
         _writes = new ClientWriteHandler(pg, writeReplicator, Counters, executor, locks, _replies, data);
@@ -67,6 +67,7 @@ internal sealed class ClientOpDispatcher
         Admit(new WaitingOp(input.Op, input.ConnectionToken, input.Client)
         {
             InDoubtSinceMs = input.Op.AgeMs == 0 ? null : _pg.NowMs - input.Op.AgeMs - _pg.RecentStallMs,
+            NeedsQuiesce = !_pg.Backend.HasWholeCopies,
         });
     }
 
@@ -233,6 +234,10 @@ internal sealed class ClientOpDispatcher
         {
             _replies.Send(op, fault.Status, Eversion.Zero, [], fault.Message);
         }
+        else if (_pg.Backend.GetUnsupportedReason(op) is { } reason)
+        {
+            _replies.Send(op, OpStatus.NotSupported, Eversion.Zero, [], reason);
+        }
         else if (op.Op.Object is { } id)
         {
             if (op.InDoubtSinceMs is { } sinceMs)
@@ -281,7 +286,7 @@ internal sealed class ClientOpDispatcher
             return false;
         }
 
-        if (_pg.Missing.Contains(id) || (op.IsWrite && !_coordinator.CanWrite(id)))
+        if (_pg.Missing.Contains(id) || (op.IsWrite ? !_coordinator.CanWrite(id) : !_pg.Backend.IsReadable(id)))
         {
             if (op.IsWrite && _writes.GetFullStatus(op, id) is not null)
             {

@@ -53,12 +53,16 @@ internal sealed class ClientReadHandler(
         ObjectId target = requested.Snapshot == ObjectId.Head
             ? id
             : ObjectCloneQuery.FindAtSnapshot(pg.Catalog, pg.Id, id, requested.Snapshot)?.Id ?? requested;
+        pg.Backend.BeginExecution(op, id);
         OpOutcome outcome = executor.Execute(target, op.Op.Steps, Eversion.Zero, 0, _emptyTransaction, fetched);
-        if (outcome.NeedsData)
+        if (pg.Backend.NeedsGather(op, outcome, _emptyTransaction))
         {
-            lockState.BeginRead(op.Range);
-            _inProgress.Add(op);
-            uint failuresBeforeRead = lockState.LocalCopyFailures;
+            uint failuresBeforeRead = BeginRead(op, lockState);
+            pg.Backend.Gather(op, error => OnFetched(op, id, lockState, failuresBeforeRead, error, fetched));
+        }
+        else if (outcome.NeedsData)
+        {
+            uint failuresBeforeRead = BeginRead(op, lockState);
             fetcher.Fetch(target, outcome, (error, data) => OnFetched(op, id, lockState, failuresBeforeRead, error, data));
         }
         else
@@ -128,8 +132,16 @@ internal sealed class ClientReadHandler(
 
     public IReadOnlyList<WaitingOp> TakePendingListOps() => TakeAll(_listingsWaiting);
 
+    /// <returns>The current <see cref="ObjectLockState.LocalCopyFailures"/>.</returns>
+    private uint BeginRead(WaitingOp op, ObjectLockState lockState)
+    {
+        lockState.BeginRead(op.Range);
+        _inProgress.Add(op);
+        return lockState.LocalCopyFailures;
+    }
+
     private void OnFetched(
-        WaitingOp op, ObjectId id, ObjectLockState lockState, uint failuresBeforeRead, string? error, FetchedData fetched)
+        WaitingOp op, ObjectId id, ObjectLockState lockState, uint failuresBeforeRead, string? error, FetchedData? fetched)
     {
         lockState.EndRead(op.Range);
         _inProgress.Remove(op);
@@ -146,7 +158,8 @@ internal sealed class ClientReadHandler(
             op.NeedsQuiesce = true;
             ObjectLockTable.RequeueAtFront(op, lockState);
         }
-        else if (error is null ? !TryRead(op, id, lockState, fetched with { IsRangeLocked = true }) : fetcher.TryRepair(id, error))
+        else if (error is not null ? fetcher.TryRepair(id, error)
+            : !TryRead(op, id, lockState, fetched is null ? null : fetched with { IsRangeLocked = true }))
         {
             ObjectLockTable.RequeueAtFront(op, lockState);
         }

@@ -69,7 +69,15 @@ internal sealed class ClientWriteHandler(
             return true;
         }
 
+        pg.Backend.BeginExecution(op, id);
         OpOutcome outcome = executor.Execute(id, op.Op.Steps, version, pg.Now.UnixMs, changes, fetched, snapshots.Newest);
+        if (pg.Backend.NeedsGather(op, outcome, changes))
+        {
+            lockState.Exclusive = op;
+            pg.Backend.Gather(op, error => OnFetched(op, id, lockState, error, fetched));
+            return true;
+        }
+
         if (outcome.NeedsData)
         {
             lockState.Exclusive = op;
@@ -88,16 +96,18 @@ internal sealed class ClientWriteHandler(
             SnapshotEpoch = replies.GetSnapshotEpoch(op.Op),
         };
         LogEntryKind kind = !outcome.Mutated ? LogEntryKind.Noop : outcome.IsFullyRemoved ? LogEntryKind.Delete : LogEntryKind.Modify;
+        StoreTransaction[]? shards = pg.Backend.Encode(op, changes); // The last is a parity shard, which changes wherever another does.
         var entry = new LogEntry(kind, id, version, outcome.Prior, op.Id, pg.Now.UnixMs, outcome.Status)
         {
-            Changes = kind == LogEntryKind.Modify ? ObjectChanges.FromTransaction(changes) : ObjectChanges.All,
+            Changes = kind == LogEntryKind.Modify ? ObjectChanges.FromTransaction(shards?[^1] ?? changes) : ObjectChanges.All,
         };
         DataRange written = kind == LogEntryKind.Modify ? OpRange.ExpandForSizeChange(op.Range, outcome.Before) : DataRange.All;
         locks.RecordWrite(lockState, written, outcome.Before?.Version ?? Eversion.Zero);
         InFlightWrite write = writeReplicator.Submit(
             entry, changes,
             (outcome.After is null ? 0 : 1) - (outcome.Before is null ? 0 : 1),
-            (long)(outcome.After?.Size ?? 0) - (long)(outcome.Before?.Size ?? 0));
+            (long)(outcome.After?.Size ?? 0) - (long)(outcome.Before?.Size ?? 0),
+            shards: shards);
         write.Replies.Add((op.ConnectionToken, outcome is { Mutated: true, After: null } ? reply with { Version = version } : reply));
         write.Ops.Add(op);
         counters.RecordWrite(changes.DataBytes);
@@ -109,12 +119,13 @@ internal sealed class ClientWriteHandler(
     private void Reject(WaitingOp op, ObjectId id, ObjectLockState lockState, OpStatus status, string message) =>
         Submit(op, id, lockState, OpOutcome.CreateRejected(status, message), writeReplicator.NextVersion, new StoreTransaction());
 
-    private void OnFetched(WaitingOp op, ObjectId id, ObjectLockState lockState, string? error, FetchedData fetched)
+    private void OnFetched(WaitingOp op, ObjectId id, ObjectLockState lockState, string? error, FetchedData? fetched)
     {
         lockState.Exclusive = null;
         if (error is null)
         {
-            if (!TryWrite(op, id, lockState, fetched))
+            // Reading may have revealed a corrupt shard, which must be rebuilt first.
+            if ((!pg.Backend.HasWholeCopies && !pg.Backend.CanWriteDegraded(id)) || !TryWrite(op, id, lockState, fetched))
             {
                 ObjectLockTable.RequeueAtFront(op, lockState);
             }

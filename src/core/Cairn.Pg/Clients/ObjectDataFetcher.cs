@@ -10,26 +10,9 @@ namespace Cairn.Pg.Clients;
 internal sealed class ObjectDataFetcher(PgContext pg, RecoveryScheduler recovery)
 {
     /// <param name="callback">Receives the error, or null if there is none, and the data.</param>
-    public void Fetch(ObjectId id, OpOutcome outcome, Action<string?, FetchedData> callback)
-    {
-        var extents = new ReadOnlyMemory<byte>[outcome.RequiredExtents.Count];
-        int left = extents.Length;
-        string? error = null;
-        ObjectId state = outcome.RequiredObject ?? id;
-        for (int i = 0; i < extents.Length; i++)
-        {
-            int index = i;
-            pg.Reads.Read(state, outcome.RequiredExtents[i].Offset, (int)outcome.RequiredExtents[i].Length, ReadPurpose.Client, read =>
-            {
-                error ??= read.Error ?? (read.Data is null ? "object data not found" : null);
-                extents[index] = read.Data ?? default;
-                if (--left == 0)
-                {
-                    callback(error, new FetchedData(outcome.Before, extents));
-                }
-            });
-        }
-    }
+    public void Fetch(ObjectId id, OpOutcome outcome, Action<string?, FetchedData> callback) => pg.Backend.Read(
+        outcome.RequiredObject ?? id, outcome.RequiredExtents, (error, extents) =>
+            callback(error, new FetchedData(outcome.Before, extents)));
 
     /// <summary>Marks the unreadable local copy as missing, so that it is recovered from another replica.</summary>
     /// <returns>Whether an intact replica may exist. If so, the operation waits for recovery.</returns>

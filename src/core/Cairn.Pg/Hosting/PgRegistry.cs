@@ -58,7 +58,8 @@ public sealed class PgRegistry<THost>(
     /// <summary>Whether there is nothing to do until the next input.</summary>
     public bool IsIdle { get; private set; } = true;
 
-    public THost? Find(PgId pg) => _pgs.GetValueOrDefault(pg);
+    /// <param name="pg">Without a shard, it refers to the primary of an erasure-coded PG.</param>
+    public THost? Find(PgId pg) => _pgs.GetValueOrDefault(_view?.FindPrimaryShard(pg) ?? pg);
 
     /// <summary>Loads a stored PG when the OSD starts, at the map that <see cref="StoredPgIndex.GetLoadEpochs"/> chose.</summary>
     public void Load(PgId pg, OsdMap map) => EnqueueCreate(pg, _factory.FromStore(pg, map));
@@ -174,7 +175,7 @@ public sealed class PgRegistry<THost>(
 
         refusal = ClientAuthorizer.Authorize(_map, client, op);
         return refusal is not null ? RoutingResult.Undeliverable
-            : _pgs.TryGetValue(op.Pg, out found) ? RoutingResult.Deliverable
+            : (found = Find(op.Pg)) is not null ? RoutingResult.Deliverable
             : environment.Mapper(_map, op.Pg).ActingPrimary == environment.Whoami ? Defer(item) // The local PG is still being created.
             : RoutingResult.Undeliverable;
     }
@@ -251,7 +252,7 @@ public sealed class PgRegistry<THost>(
         foreach ((PgId pg, PgMapping mapping) in _view!.LocalPgs)
         {
             if (_map!.Pools[pg.Pool].CreatedIn == _map.Epoch && _advancer.CanAct && IsAbsent(pg)
-                && mapping.Acting.Contains(environment.Whoami))
+                && PeerId.FromSet(mapping.Acting, pg.Shard.IsValid).Contains(new PeerId(environment.Whoami, pg.Shard)))
             {
                 EnqueueCreate(pg, _factory.FromNewPool(pg, _map));
             }
@@ -267,7 +268,7 @@ public sealed class PgRegistry<THost>(
 
         _needsAbsentCheck = false;
         PgId[] absent = _advancer.CanAct
-            ? [.. _view!.LocalPgs.Where(m => m.Mapping.ActingPrimary == environment.Whoami && IsAbsent(m.Pg)).Select(static m => m.Pg)]
+            ? [.. _view!.LocalPgs.Where(m => LocalPgMapping.IsPrimary(m, environment.Whoami) && IsAbsent(m.Pg)).Select(static m => m.Pg)]
             : [];
         foreach (FetchMapHistory fetch in _absent.Update(_map!, absent))
         {

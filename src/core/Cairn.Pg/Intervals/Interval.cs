@@ -4,7 +4,7 @@ using Cairn.Maps;
 namespace Cairn.Pg.Intervals;
 
 /// <summary>A range of epochs in which the same OSDs served the PG in the same roles.</summary>
-public sealed record Interval(Epoch Since, ImmutableArray<OsdId> Up, OsdId UpPrimary, ImmutableArray<OsdId> Acting, OsdId Primary)
+public sealed record Interval(Epoch Since, ImmutableArray<PeerId> Up, PeerId UpPrimary, ImmutableArray<PeerId> Acting, PeerId Primary)
 {
     /// <summary>The number of acting OSDs, not counting empty positions in <see cref="Acting"/>.</summary>
     public int ActingCount
@@ -12,7 +12,7 @@ public sealed record Interval(Epoch Since, ImmutableArray<OsdId> Up, OsdId UpPri
         get
         {
             int count = 0;
-            foreach (OsdId osd in Acting)
+            foreach (PeerId osd in Acting)
             {
                 count += osd.IsValid ? 1 : 0;
             }
@@ -21,13 +21,33 @@ public sealed record Interval(Epoch Since, ImmutableArray<OsdId> Up, OsdId UpPri
         }
     }
 
-    public bool HasSameMembers(PgMapping mapping) =>
-        Primary == mapping.ActingPrimary && UpPrimary == mapping.UpPrimary
-        && Up.AsSpan().SequenceEqual(mapping.Up.AsSpan()) && Acting.AsSpan().SequenceEqual(mapping.Acting.AsSpan());
+    public ImmutableArray<OsdId> UpOsds => [.. Up.Select(static p => p.Osd)];
 
-    public bool IsMember(OsdId osd) => Acting.Contains(osd) || Up.Contains(osd);
+    public ImmutableArray<OsdId> ActingOsds => [.. Acting.Select(static p => p.Osd)];
+
+    public static Interval From(Epoch since, PgMapping mapping, bool isSharded) => new(
+        since, PeerId.FromSet(mapping.Up, isSharded), PeerId.FromPrimary(mapping.UpPrimary, mapping.Up, isSharded),
+        PeerId.FromSet(mapping.Acting, isSharded), PeerId.FromPrimary(mapping.ActingPrimary, mapping.Acting, isSharded));
+
+    public bool HasSameMembers(PgMapping mapping) =>
+        Primary.Osd == mapping.ActingPrimary && UpPrimary.Osd == mapping.UpPrimary
+        && HasOsds(Up, mapping.Up) && HasOsds(Acting, mapping.Acting);
+
+    public bool IsMember(PeerId osd) => Acting.Contains(osd) || Up.Contains(osd);
 
     public override string ToString() =>
-        $"{Since} up [{string.Join(',', Up.Select(o => o.Value))}] acting [{string.Join(',', Acting.Select(o => o.Value))}] "
+        $"{Since} up [{string.Join(',', Up.Select(o => o.Osd.Value))}] acting [{string.Join(',', Acting.Select(o => o.Osd.Value))}] "
         + $"primary {Primary}";
+
+    /// <summary>This allocates nothing, because it runs for every PG in every epoch.</summary>
+    private static bool HasOsds(ImmutableArray<PeerId> peers, ImmutableArray<OsdId> osds)
+    {
+        bool isSame = peers.Length == osds.Length;
+        for (int i = 0; isSame && i < peers.Length; i++)
+        {
+            isSame = peers[i].Osd == osds[i];
+        }
+
+        return isSame;
+    }
 }

@@ -22,7 +22,7 @@ internal sealed class IntervalTracker
         Map = map;
         Pool = map.Pools[pg.Pool];
         PgMapping mapping = GetMapping(map, Pool);
-        Current = new Interval(map.Epoch, mapping.Up, mapping.UpPrimary, mapping.Acting, mapping.ActingPrimary);
+        Current = Interval.From(map.Epoch, mapping, pg.Shard.IsValid);
         SameUpSince = map.Epoch;
         SamePrimarySince = map.Epoch;
     }
@@ -73,17 +73,17 @@ internal sealed class IntervalTracker
             return null;
         }
 
-        Current = new Interval(next.Epoch, mapping.Up, mapping.UpPrimary, mapping.Acting, mapping.ActingPrimary);
-        SameUpSince = interval.Up.AsSpan().SequenceEqual(mapping.Up.AsSpan()) ? SameUpSince : next.Epoch;
-        SamePrimarySince = interval.Primary == mapping.ActingPrimary ? SamePrimarySince : next.Epoch;
-        return new PastInterval(interval.Since, last.Epoch, interval.Up, interval.Acting, interval.Primary,
+        Current = Interval.From(next.Epoch, mapping, _pg.Shard.IsValid);
+        SameUpSince = interval.Up.AsSpan().SequenceEqual(Current.Up.AsSpan()) ? SameUpSince : next.Epoch;
+        SamePrimarySince = interval.Primary == Current.Primary ? SamePrimarySince : next.Epoch;
+        return new PastInterval(interval.Since, last.Epoch, interval.UpOsds, interval.ActingOsds, interval.Primary.Osd,
             MaybeWentRw(interval, last, lastPool, lastEpochClean));
     }
 
     /// <summary>A member that restarted has lost whatever it had not stored, even if no map showed it as down.</summary>
     private static bool HasAnyMemberRestarted(Interval interval, OsdMap last, OsdMap next)
     {
-        foreach (OsdId osd in interval.Acting)
+        foreach ((OsdId osd, _) in interval.Acting)
         {
             if (last.GetOsd(osd)?.UpFrom != next.GetOsd(osd)?.UpFrom)
             {
@@ -91,7 +91,7 @@ internal sealed class IntervalTracker
             }
         }
 
-        foreach (OsdId osd in interval.Up)
+        foreach ((OsdId osd, _) in interval.Up)
         {
             if (last.GetOsd(osd)?.UpFrom != next.GetOsd(osd)?.UpFrom)
             {
@@ -107,7 +107,7 @@ internal sealed class IntervalTracker
     /// </remarks>
     private static bool MaybeWentRw(Interval interval, OsdMap last, Pool pool, Epoch lastEpochClean)
     {
-        if (last.GetOsd(interval.Primary) is not { } primary || interval.ActingCount < pool.MinSize)
+        if (last.GetOsd(interval.Primary.Osd) is not { } primary || interval.ActingCount < pool.MinSize)
         {
             return false;
         }
@@ -116,5 +116,5 @@ internal sealed class IntervalTracker
             || (lastEpochClean >= interval.Since && lastEpochClean <= last.Epoch);
     }
 
-    private PgMapping GetMapping(OsdMap map, Pool pool) => _mapper(map, PgSplit.GetAncestor(_pg, pool.PgNum));
+    private PgMapping GetMapping(OsdMap map, Pool pool) => _mapper(map, PgSplit.GetAncestor(_pg.WithoutShard, pool.PgNum));
 }

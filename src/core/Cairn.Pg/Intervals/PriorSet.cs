@@ -13,7 +13,7 @@ namespace Cairn.Pg.Intervals;
 /// Unlike in Ceph, a member that was missing an object may have only the log entry of a write. If the PG continued with only such members,
 /// the others would roll back their later changes to the object, and no OSD would have it any more.
 /// </remarks>
-internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSortedSet<OsdId> BlockedBy)
+internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSortedSet<PeerId> BlockedBy)
 {
     /// <summary>
     /// The minimum number of members that had a complete copy of an object whenever it was written (see
@@ -26,11 +26,13 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
     public bool IsSameAs(PriorSet other) => Probe.SetEquals(other.Probe) && BlockedBy.SetEquals(other.BlockedBy);
 
     /// <param name="withMissing">The OSDs that have replied and have missing objects.</param>
+    /// <param name="sharded">The pool if it is erasure-coded.</param>
     public static PriorSet Build(
-        OsdMap map, Interval interval, PastIntervals past, Epoch lastEpochStarted, IReadOnlySet<OsdId>? withMissing = null)
+        OsdMap map, Interval interval, PastIntervals past, Epoch lastEpochStarted, IReadOnlySet<PeerId>? withMissing = null,
+        Pool? sharded = null)
     {
-        var probe = ImmutableSortedSet.CreateBuilder<OsdId>();
-        var blockedBy = ImmutableSortedSet.CreateBuilder<OsdId>();
+        var probe = ImmutableSortedSet.CreateBuilder<PeerId>();
+        var blockedBy = ImmutableSortedSet.CreateBuilder<PeerId>();
         probe.UnionWith(interval.Acting.Concat(interval.Up).Where(static o => o.IsValid));
         for (int i = past.Intervals.Length - 1; i >= 0; i--)
         {
@@ -42,11 +44,11 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
 
             if (old.IsUnknown)
             {
-                AddAllOsds(map, old, probe, blockedBy);
+                AddAllOsds(map, old, sharded, probe, blockedBy);
             }
             else if (old.MaybeWentRw)
             {
-                AddIntervalMembers(map, old, withMissing, probe, blockedBy);
+                AddIntervalMembers(map, old, withMissing, sharded, probe, blockedBy);
             }
         }
 
@@ -55,7 +57,8 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
 
     /// <summary>Adds every OSD that existed during an unknown interval, because any of them may have accepted the last write.</summary>
     private static void AddAllOsds(
-        OsdMap map, PastInterval unknown, ImmutableSortedSet<OsdId>.Builder probe, ImmutableSortedSet<OsdId>.Builder blockedBy)
+        OsdMap map, PastInterval unknown, Pool? sharded,
+        ImmutableSortedSet<PeerId>.Builder probe, ImmutableSortedSet<PeerId>.Builder blockedBy)
     {
         for (int i = 0; i < map.Osds.Length; i++)
         {
@@ -66,7 +69,7 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
 
             if (osd.Up)
             {
-                probe.Add(new OsdId(i));
+                probe.UnionWith(PeerId.FromSet([.. Enumerable.Repeat(new OsdId(i), sharded?.Size ?? 1)], sharded is not null));
             }
             else if (osd.LostAt <= osd.UpFrom)
             {
@@ -76,20 +79,22 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
     }
 
     private static void AddIntervalMembers(
-        OsdMap map, PastInterval old, IReadOnlySet<OsdId>? withMissing,
-        ImmutableSortedSet<OsdId>.Builder probe, ImmutableSortedSet<OsdId>.Builder blockedBy)
+        OsdMap map, PastInterval old, IReadOnlySet<PeerId>? withMissing, Pool? sharded,
+        ImmutableSortedSet<PeerId>.Builder probe, ImmutableSortedSet<PeerId>.Builder blockedBy)
     {
         bool isEnough = false;
         int withMissingCount = 0;
-        var down = new List<OsdId>();
-        foreach (OsdId osd in old.Acting)
+        var down = new List<PeerId>();
+        int heard = 0;
+        foreach (PeerId osd in PeerId.FromSet(old.Acting, sharded is not null))
         {
-            OsdState? state = map.GetOsd(osd);
+            OsdState? state = map.GetOsd(osd.Osd);
             if (state is null or { Destroyed: true } || state.CreatedIn > old.First)
             {
                 continue; // Its disk has since been replaced, so it knows nothing about that interval and is not worth waiting for.
             }
 
+            heard += state.Up || state.LostAt > old.First ? 1 : 0;
             if (state.Up)
             {
                 probe.Add(osd);
@@ -109,7 +114,9 @@ internal sealed record PriorSet(ImmutableSortedSet<OsdId> Probe, ImmutableSorted
 
         // Among this many members, at least one has each written object, even though each of them may be missing others.
         isEnough |= withMissingCount > 0 && withMissingCount > old.Acting.Count(static o => o.IsValid) - MinCompleteCopies;
-        if (!isEnough)
+
+        // A write that k shards of the interval have can be decoded, and one that any of them lacks was never acknowledged.
+        if (sharded is null ? !isEnough : heard < sharded.DataShards)
         {
             blockedBy.UnionWith(down);
         }

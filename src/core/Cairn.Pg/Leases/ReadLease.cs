@@ -20,8 +20,8 @@ namespace Cairn.Pg.Leases;
 internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action onReadable)
 {
     // For each replica, when we sent the last request that it acknowledged, on our clock.
-    private readonly SortedDictionary<OsdId, long> _acknowledged = [];
-    private readonly SortedDictionary<OsdId, long> _bounds = []; // For each holder, the upper bound on its lease's expiry, on our clock.
+    private readonly SortedDictionary<PeerId, long> _acknowledged = [];
+    private readonly SortedDictionary<PeerId, long> _bounds = []; // For each holder, the upper bound on its lease's expiry, on our clock.
     private long _lastBoundMs; // The latest of all bounds, including those that no longer apply. After that time, none needs checking.
     private long _readableUntilMs;
     private long _requestedAtMs = long.MinValue;
@@ -85,7 +85,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         {
             if (untilMs > pg.NowMs)
             {
-                bounds.Add(new LeaseBound(holder, untilMs - pg.NowMs));
+                bounds.Add(new LeaseBound(holder.Osd, untilMs - pg.NowMs));
             }
         }
 
@@ -127,7 +127,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         }
     }
 
-    public void OnRequest(OsdId from, LeaseRequest message)
+    public void OnRequest(PeerId from, LeaseRequest message)
     {
         if (from == pg.Interval.Primary)
         {
@@ -136,7 +136,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         }
     }
 
-    public void OnAck(OsdId from, LeaseAck message)
+    public void OnAck(PeerId from, LeaseAck message)
     {
         if (!pg.IsActive)
         {
@@ -145,7 +145,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
 
         _acknowledged[from] = Math.Max(message.SentAtMs, _acknowledged.GetValueOrDefault(from, long.MinValue));
         long oldest = long.MaxValue;
-        foreach (OsdId osd in pg.Interval.Acting)
+        foreach (PeerId osd in pg.Interval.Acting)
         {
             if (osd.IsValid && osd != pg.Whoami)
             {
@@ -185,7 +185,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     {
         _isRequested = true;
         _requestedAtMs = pg.NowMs;
-        foreach (OsdId osd in pg.Interval.Acting)
+        foreach (PeerId osd in pg.Interval.Acting)
         {
             if (osd.IsValid && osd != pg.Whoami)
             {
@@ -194,7 +194,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         }
     }
 
-    private void ExtendBound(OsdId holder, long remainingMs)
+    private void ExtendBound(PeerId holder, long remainingMs)
     {
         if (holder.IsValid && holder != pg.Whoami)
         {
@@ -207,6 +207,6 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     /// Returns the bounds that still apply. A holder that has reported in this interval has stopped serving the previous one, so its lease
     /// is ignored.
     /// </summary>
-    private IEnumerable<KeyValuePair<OsdId, long>> GetEffectiveBounds() =>
+    private IEnumerable<KeyValuePair<PeerId, long>> GetEffectiveBounds() =>
         _bounds.Where(b => !(pg.IsPrimary && pg.Peers.Contains(b.Key)));
 }

@@ -32,7 +32,8 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
 
     /// <summary>Whether the object may be modified now, which requires that no write is reading data that it depends on.</summary>
     public bool CanStartInternalWrite(ObjectId id) =>
-        !_states.TryGetValue(id, out ObjectLockState? lockState) || lockState.Exclusive is null;
+        !_states.TryGetValue(id, out ObjectLockState? lockState)
+        || (lockState.Exclusive is null && (pg.Backend.HasWholeCopies || lockState is { WritesInFlight: 0, Readers: 0 }));
 
     /// <summary>Returns the first matching object that has an uncommitted write, or null if there is none.</summary>
     public ObjectId? FindFirstUncommitted(Func<ObjectId, bool> predicate) =>

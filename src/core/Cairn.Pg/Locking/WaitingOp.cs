@@ -26,7 +26,7 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
 
     /// <summary>
     /// Whether a local read failed while writes were in flight. No other replica is known to be up to date until they commit, so the
-    /// operation is retried after that, with exclusive access to the object.
+    /// operation is retried after that, with exclusive access to the object. Operations on shards always run that way.
     /// </summary>
     public bool NeedsQuiesce { get; set; }
 
@@ -35,6 +35,9 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     /// the log; otherwise null.
     /// </summary>
     public long? InDoubtSinceMs { get; set; }
+
+    /// <summary>What the pool's backend keeps between executions of the operation.</summary>
+    public object? BackendState { get; set; }
 
     /// <summary>For a listing, the head of the log when it arrived.</summary>
     public Eversion? LogHeadAtArrival { get; set; }

@@ -19,6 +19,9 @@ internal sealed class LogMergeResult
 
     public List<LogEntry> Added { get; } = [];
 
+    /// <summary>The added entries whose changes the copy still has, from before an earlier merge removed them.</summary>
+    public SortedSet<Eversion> Restored { get; } = [];
+
     /// <summary>Objects whose local copy must be removed, because they were deleted or contain a divergent change.</summary>
     public SortedSet<ObjectId> Removed { get; } = [];
 

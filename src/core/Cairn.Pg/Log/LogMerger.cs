@@ -1,6 +1,5 @@
 using Cairn.Common;
 using Cairn.Objects;
-using Cairn.Pg.Backends;
 using Cairn.Pg.Info;
 using Cairn.Pg.Missing;
 
@@ -20,8 +19,14 @@ internal static class LogMerger
     /// <param name="lastBackfill">
     /// The replica's backfill position. Objects beyond it were never stored here, so they cannot be missing.
     /// </param>
-    public static LogMergeResult Merge(PgLog log, MissingSet missing, BackfillCursor lastBackfill, LogSegment authoritative)
+    /// <param name="pending">
+    /// The writes that the copy has stored but not applied. Their objects are intact if they are divergent, and not missing if they are
+    /// added.
+    /// </param>
+    public static LogMergeResult Merge(
+        PgLog log, MissingSet missing, BackfillCursor lastBackfill, LogSegment authoritative, IReadOnlyCollection<Eversion>? pending = null)
     {
+        HashSet<Eversion> unapplied = [.. pending ?? []];
         Invariant.Require(
             authoritative.Tail <= log.Head && log.Tail <= authoritative.Head, "the local and authoritative PG logs must overlap");
         var result = new LogMergeResult { Extended = log.ExtendTail(authoritative), Dups = log.MergeDups(authoritative.Dups) };
@@ -29,6 +34,7 @@ internal static class LogMerger
         result.CommonVersion = common;
         result.Cases |= (result.Extended.Count > 0 ? LogMergeCases.OlderEntries : 0) | (result.Dups.Count > 0 ? LogMergeCases.Dups : 0);
         result.Divergent = log.RewindTo(common);
+        LogEntry[] applied = [.. result.Divergent.Where(e => e.ChangesObject && !unapplied.Contains(e.Version))];
         foreach (LogEntry entry in authoritative.Entries)
         {
             if (entry.Version > common)
@@ -39,6 +45,11 @@ internal static class LogMerger
                 {
                     result.Cases |= LogMergeCases.BeyondBackfill;
                 }
+                else if (unapplied.Contains(entry.Version) && !missing.Contains(entry.Object) && !result.Removed.Contains(entry.Object)
+                    && !Array.Exists(applied, e => e.Object.Equals(entry.Object)))
+                {
+                    result.Restored.Add(entry.Version);
+                }
                 else if (entry.ChangesObject)
                 {
                     ApplyToMissing(entry, missing, result);
@@ -48,12 +59,11 @@ internal static class LogMerger
 
         log.SetHead(authoritative.Head);
         log.MergeRequestAges(authoritative);
-        foreach (IGrouping<ObjectId, LogEntry> entries in result.Divergent.Where(static e => e.ChangesObject)
-            .GroupBy(static e => e.Object).OrderBy(static g => g.Key))
+        foreach (IGrouping<ObjectId, LogEntry> entries in applied.GroupBy(static e => e.Object).OrderBy(static g => g.Key))
         {
             if (lastBackfill.Covers(entries.Key))
             {
-                ReplicatedBackend.RollBackDivergent(entries.Key, entries.First(), missing, result);
+                RollBackDivergent(entries.Key, entries.First(), missing, result);
             }
         }
 
@@ -91,5 +101,48 @@ internal static class LogMerger
         }
 
         result.AffectedObjects.Add(entry.Object);
+    }
+
+    /// <summary>
+    /// Rolls back an object's local changes that are not in the authoritative log. The local copy cannot be reverted, so it is removed, and
+    /// the prior version is marked missing until it is recovered.
+    /// </summary>
+    /// <param name="first">The oldest of the divergent changes.</param>
+    private static void RollBackDivergent(ObjectId id, LogEntry first, MissingSet missing, LogMergeResult result)
+    {
+        if (result.AffectedObjects.Contains(id))
+        {
+            result.Cases |= LogMergeCases.UndoneByNewer;
+            // A newer change replaces the object anyway, but it was not based on the local copy.
+            missing.ReviseHave(id, Eversion.Zero);
+            return;
+        }
+
+        result.AffectedObjects.Add(id);
+        if (first.PriorVersion == Eversion.Zero)
+        {
+            result.Cases |= LogMergeCases.UndoneCreation;
+            missing.Remove(id);
+            result.Removed.Add(id);
+        }
+        else if (missing.TryGet(id, out MissingItem item))
+        {
+            if (item.Have == first.PriorVersion)
+            {
+                result.Cases |= LogMergeCases.UndoneMissing;
+                missing.Remove(id);
+            }
+            else
+            {
+                result.Cases |= LogMergeCases.UndoneToOlderMissing;
+                missing.Set(new MissingItem(id, first.PriorVersion, item.Have));
+            }
+        }
+        else
+        {
+            result.Cases |= LogMergeCases.UndoneChange;
+            missing.Set(new MissingItem(id, first.PriorVersion, Eversion.Zero));
+            result.Removed.Add(id);
+        }
     }
 }

@@ -12,9 +12,9 @@ internal sealed class MessageRouter(PgCore pg)
     /// </summary>
     private const int MaxWaiting = 4096;
 
-    private readonly Queue<(OsdId From, PgMessage Message)> _waiting = [];
+    private readonly Queue<(PeerId From, PgMessage Message)> _waiting = [];
 
-    public void OnMessage(OsdId from, PgMessage message, bool canAct)
+    public void OnMessage(PeerId from, PgMessage message, bool canAct)
     {
         Invariant.Require(message.Epoch <= pg.Map.Epoch, $"pg {pg.Id} must not receive a message from an epoch newer than its map");
         if (!canAct)
@@ -24,7 +24,7 @@ internal sealed class MessageRouter(PgCore pg)
                 _waiting.Enqueue((from, message));
             }
         }
-        else if (message.Epoch >= pg.Interval.Since && IsFromCurrentIncarnation(from, message))
+        else if (message.Epoch >= pg.Interval.Since && IsFromCurrentIncarnation(from, message) && !pg.Backend.TryIntercept(from, message))
         {
             Route(from, message);
         }
@@ -40,10 +40,10 @@ internal sealed class MessageRouter(PgCore pg)
     }
 
     /// <summary>Whether the sender is still up and has not restarted since it sent the message.</summary>
-    private bool IsFromCurrentIncarnation(OsdId from, PgMessage message) =>
-        pg.Map.GetOsd(from) is { Up: true } state && state.UpFrom <= message.Epoch;
+    private bool IsFromCurrentIncarnation(PeerId from, PgMessage message) =>
+        pg.Map.GetOsd(from.Osd) is { Up: true } state && state.UpFrom <= message.Epoch;
 
-    private void Route(OsdId from, PgMessage message)
+    private void Route(PeerId from, PgMessage message)
     {
         switch (message)
         {
@@ -90,7 +90,7 @@ internal sealed class MessageRouter(PgCore pg)
         }
     }
 
-    private void RecordProtocolVersion(OsdId from, PgActivateAck ack)
+    private void RecordProtocolVersion(PeerId from, PgActivateAck ack)
     {
         if (pg.Peers.TryGet(from, out Peer? peer))
         {
@@ -98,7 +98,7 @@ internal sealed class MessageRouter(PgCore pg)
         }
     }
 
-    private void RouteRecovery(OsdId from, PgMessage message)
+    private void RouteRecovery(PeerId from, PgMessage message)
     {
         switch (message)
         {

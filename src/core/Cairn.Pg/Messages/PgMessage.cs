@@ -11,7 +11,13 @@ namespace Cairn.Pg.Messages;
 /// <summary>A message between two replicas of a PG.</summary>
 public abstract record PgMessage
 {
+    /// <summary>The PG, with the receiver's shard.</summary>
     public required PgId Pg { get; init; }
+
+    public ShardId FromShard { get; init; }
+
+    /// <summary>From the active primary of an erasure-coded PG, the version up to which every shard has the log. Otherwise null.</summary>
+    public Eversion? CommittedThrough { get; init; }
 
     /// <summary>
     /// The epoch of the sender's map. A message from before the receiver's interval is dropped; one from a future epoch waits for the map.
@@ -52,7 +58,11 @@ public sealed record PgNotify(PgInfo Info, PastIntervals PastIntervals, IReadOnl
 }
 
 /// <summary>A replica's log and missing set, sent to the primary.</summary>
-public sealed record PgLogReply(PgInfo Info, LogSegment Log, IReadOnlyList<MissingItem> Missing) : PgMessage;
+public sealed record PgLogReply(PgInfo Info, LogSegment Log, IReadOnlyList<MissingItem> Missing) : PgMessage
+{
+    /// <summary>The writes that a shard has stored but not applied.</summary>
+    public IReadOnlyCollection<Eversion> Pending { get; init; } = [];
+}
 
 /// <summary>Instructs a replica to adopt the authoritative log and go active.</summary>
 /// <param name="Info">The primary's info.</param>

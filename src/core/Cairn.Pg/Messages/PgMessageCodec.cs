@@ -1,6 +1,7 @@
 using System.Buffers;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
+using Cairn.Pg.Backends.Erasure;
 using Cairn.Pg.Log;
 using Cairn.Pg.Storage;
 
@@ -21,9 +22,17 @@ public static class PgMessageCodec
         writer.WriteByte(Version);
         writer.WriteByte((byte)PgMessageEncoder.GetTag(message));
         writer.WriteVarInt(message.Pg.Pool);
-        writer.WriteVarUInt(message.Pg.Seed);
+        writer.WriteVarUInt(message.Pg.ShardedSeed);
+        if (message.Pg.Shard.IsValid)
+        {
+            ShardMessageCodec.WriteHeader(writer, message);
+        }
+
         writer.WriteVarUInt(message.Epoch.Value);
-        PgMessageEncoder.Encode(message, writer, header, payload);
+        if (!ShardMessageCodec.TryEncode(message, writer, payload))
+        {
+            PgMessageEncoder.Encode(message, writer, header, payload);
+        }
     }
 
     /// <summary>
@@ -87,15 +96,18 @@ public static class PgMessageCodec
 
         byte tag = reader.ReadByte();
         Maps.PgId pg = PgCodec.ReadPgId(ref reader);
+        ShardMessageCodec.Header? shardHeader = pg.Shard.IsValid ? ShardMessageCodec.ReadHeader(ref reader) : null;
         Maps.Epoch epoch = PgCodec.ReadEpoch(ref reader);
         var detailsReader = new ByteReader(details);
         uint protocolVersion = details.IsEmpty ? 0 : detailsReader.ReadVarUInt32();
-        PgMessage message = PgMessageDecoder.Decode((PgMessageTag)tag, pg, epoch, ref reader, header, payload, detailsReader);
+        PgMessage message = (shardHeader is null ? null : ShardMessageCodec.TryDecode((PgMessageTag)tag, pg, epoch, ref reader, payload))
+            ?? PgMessageDecoder.Decode((PgMessageTag)tag, pg, epoch, ref reader, header, payload, detailsReader);
         if (message is not RepOp)
         {
             reader.EnsureFullyConsumed(); // For a RepOp, decoding the transaction has checked this.
         }
 
+        message = shardHeader?.ApplyTo(message) ?? message;
         return message is PgNotify or PgActivate or PgActivateAck or Pull ? message with { ProtocolVersion = protocolVersion } : message;
     }
 

@@ -2,6 +2,7 @@ using System.Buffers;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Backends.Erasure;
 using Cairn.Pg.Log;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Scrub;
@@ -42,6 +43,9 @@ internal static class PgMessageEncoder
         ScrubRequest => PgMessageTag.ScrubRequest,
         ScrubMap => PgMessageTag.ScrubMap,
         ScrubReport => PgMessageTag.ScrubReport,
+        ShardRead => PgMessageTag.ShardRead,
+        ShardReadReply => PgMessageTag.ShardReadReply,
+        CommitPoll => PgMessageTag.CommitPoll,
         _ => throw new ArgumentException($"cannot encode PG message {message.GetType().Name}", nameof(message)),
     };
 

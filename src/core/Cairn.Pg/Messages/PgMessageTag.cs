@@ -33,4 +33,7 @@ internal enum PgMessageTag : byte
     ScrubReport = 28,
     PushChanges = 29,
     PushState = 30,
+    ShardRead = 31,
+    ShardReadReply = 32,
+    CommitPoll = 33,
 }

@@ -1,7 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
-using Cairn.Pg.Backends;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Peering;
@@ -17,16 +16,15 @@ namespace Cairn.Pg.Missing;
 internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
 {
     /// <summary>The missing objects whose newest version no known peer has.</summary>
-    public IEnumerable<MissingItem> Unfound => pg.Missing.Items.Where(m => FindSource(m.Object, m.Need) is null);
+    public IEnumerable<MissingItem> Unfound => pg.Backend.Unfound;
 
     /// <summary>Finds a peer that has or might have the object, preferring the acting set. Returns null if there is none.</summary>
-    public OsdId? FindSource(ObjectId id, Eversion need) =>
-        ReplicatedBackend.FindRecoverySource(pg, id, need) ?? pg.Peers.All.FirstOrDefault(p => MightHaveObject(p, id, need))?.Osd;
+    public PeerId? FindSource(ObjectId id, Eversion need) => pg.Backend.FindSource(id, need, mayGuess: true);
 
     /// <summary>Queries the peers outside the acting set for their missing sets, if any objects are unfound.</summary>
     public void DiscoverUnfound()
     {
-        if (pg.Missing.IsEmpty || !Unfound.Any())
+        if (!Unfound.Any())
         {
             return;
         }
@@ -38,7 +36,7 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     }
 
     /// <returns>Whether the reply provided the peer's missing set.</returns>
-    public bool TryAddSource(OsdId from, PgLogReply message)
+    public bool TryAddSource(PeerId from, PgLogReply message)
     {
         if (!pg.Peers.TryGet(from, out Peer? peer) || peer.Missing is not null || !pg.CanRecoverFromLog(peer)
             || message.Info.LastUpdate < pg.Log.Tail)
@@ -51,7 +49,7 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     }
 
     /// <summary>Records that a peer does not have an object that it was believed to have.</summary>
-    public void RecordMissingOnPeer(OsdId osd, ObjectId id, Eversion version)
+    public void RecordMissingOnPeer(PeerId osd, ObjectId id, Eversion version)
     {
         if (!pg.Peers.TryGet(osd, out Peer? peer))
         {
@@ -72,7 +70,7 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     /// Whether another OSD may have the object. That includes peers outside the acting set that have not been queried yet.
     /// </summary>
     public bool MightExistOnPeer(ObjectId id, Eversion version) =>
-        ReplicatedBackend.FindRecoverySource(pg, id, version) is not null || pg.Peers.All.Any(NeedsMissingQuery);
+        pg.Backend.FindSource(id, version, mayGuess: false) is not null || pg.Peers.All.Any(NeedsMissingQuery);
 
     /// <summary>Marks the local copy as missing, regardless of what the store contains.</summary>
     public void MarkMissing(ObjectId id, Eversion need)
@@ -89,7 +87,7 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     /// backfilled again, still has its old objects, possibly the only copy of a version written by a primary that then failed. Versions are
     /// unique, so a copy with the right version is the right one.
     /// </summary>
-    private bool MightHaveObject(Peer peer, ObjectId id, Eversion need) =>
+    public bool MightHaveObject(Peer peer, ObjectId id, Eversion need) =>
         !peer.IsKnownAbsent(id, need)
         && (peer.Missing is null ? !peer.Info.IsEmpty && !pg.CanRecoverFromLog(peer) : !peer.Info.LastBackfill.Covers(id));
 

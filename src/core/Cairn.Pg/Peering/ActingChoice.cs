@@ -13,7 +13,7 @@ namespace Cairn.Pg.Peering;
 /// The newest known activation and its interval. A replica that adopts the log has every write that was acknowledged up to then.
 /// </param>
 internal sealed record ActingChoice(
-    OsdId Authority, ImmutableArray<OsdId> Acting, ImmutableSortedSet<OsdId> Backfill, (Epoch Epoch, Epoch Interval) Started)
+    PeerId Authority, ImmutableArray<PeerId> Acting, ImmutableSortedSet<PeerId> Backfill, (Epoch Epoch, Epoch Interval) Started)
 {
     /// <remarks>
     /// Source: Ceph, <c>find_best_info</c>. The replicas of the last activation bound what may have been acknowledged. A replica behind
@@ -24,7 +24,7 @@ internal sealed record ActingChoice(
     /// </remarks>
     /// <param name="preferNoMissing">False to choose as older releases do.</param>
     /// <returns>Null if no replica is eligible.</returns>
-    public static OsdId? FindBestInfo(IReadOnlyList<(OsdId Osd, PgInfo Info)> copies, OsdId whoami, bool preferNoMissing = true)
+    public static PeerId? FindBestInfo(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, PeerId whoami, bool preferNoMissing = true)
     {
         Epoch lastEpochStarted = GetMaxLastEpochStarted(copies).Epoch;
         var bounds = copies.Where(c => c.Info.LastEpochStarted >= lastEpochStarted).Select(static c => c.Info.LastUpdate).ToList();
@@ -55,20 +55,20 @@ internal sealed record ActingChoice(
     /// authoritative log. The other members come from the up set, then the current acting set, then strays.
     /// </remarks>
     public static ActingChoice Calculate(
-        OsdId authority, IReadOnlyList<(OsdId Osd, PgInfo Info)> copies, Interval interval, int size, int maxBehind = int.MaxValue)
+        PeerId authority, IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, Interval interval, int size, int maxBehind = int.MaxValue)
     {
         var infos = copies.ToDictionary(static c => c.Osd, static c => c.Info);
         PgInfo best = infos[authority];
-        OsdId primary =
+        PeerId primary =
             infos.TryGetValue(interval.UpPrimary, out PgInfo? up) && CanRecoverFromLog(up, best) && (!up.IsEmpty || best.IsEmpty)
             && CountChangesBehind(up, best) <= maxBehind
             ? interval.UpPrimary
             : authority;
-        var acting = new List<OsdId> { primary };
-        var backfill = ImmutableSortedSet.CreateBuilder<OsdId>();
+        var acting = new List<PeerId> { primary };
+        var backfill = ImmutableSortedSet.CreateBuilder<PeerId>();
         // Empty replicas come last. If a stray is the primary, the up set has one member too many, and an empty replica loses least by
         // being backfilled outside the acting set.
-        foreach (OsdId osd in interval.Up.Where(o => o.IsValid && o != primary)
+        foreach (PeerId osd in interval.Up.Where(o => o.IsValid && o != primary)
             .OrderBy(o => infos.TryGetValue(o, out PgInfo? i) && !i.IsEmpty ? 0 : 1))
         {
             if (acting.Count < size && infos.TryGetValue(osd, out PgInfo? info) && CanRecoverFromLog(info, best))
@@ -84,7 +84,7 @@ internal sealed record ActingChoice(
         var others = interval.Acting.Where(static o => o.IsValid)
             .Concat(copies.OrderByDescending(static c => c.Info.LastUpdate).ThenBy(static c => c.Osd).Select(static c => c.Osd))
             .Where(o => !interval.Up.Contains(o));
-        foreach (OsdId osd in others)
+        foreach (PeerId osd in others)
         {
             if (acting.Count < size && !acting.Contains(osd)
                 && infos.TryGetValue(osd, out PgInfo? info) && CanRecoverFromLog(info, best) && !info.IsEmpty)
@@ -96,12 +96,17 @@ internal sealed record ActingChoice(
         return new ActingChoice(authority, [.. acting], backfill.ToImmutable(), GetMaxLastEpochStarted(copies));
     }
 
-    public bool MatchesActingSet(Interval interval) =>
-        interval.Primary == Acting[0] && Acting.Order().SequenceEqual(interval.Acting.Where(static o => o.IsValid).Order());
+    public bool MatchesActingSet(Interval interval) => Matches(interval.Acting, interval.Primary);
 
     /// <summary>Returns the pg_temp to request from the monitor, which is empty if the up set can serve as it is.</summary>
-    public ImmutableArray<OsdId> GetPgTemp(Interval interval) =>
-        interval.UpPrimary == Acting[0] && Acting.Order().SequenceEqual(interval.Up.Where(static o => o.IsValid).Order()) ? [] : Acting;
+    public ImmutableArray<PeerId> GetPgTemp(Interval interval) => Matches(interval.Up, interval.UpPrimary) ? [] : Acting;
+
+    /// <summary>
+    /// The order of replicas matters only for the primary. Shards have their positions, and any of them can be the primary.
+    /// </summary>
+    private bool Matches(ImmutableArray<PeerId> set, PeerId primary) => Acting[0].Shard.IsValid
+        ? Acting.Where(static o => o.IsValid).SequenceEqual(set.Where(static o => o.IsValid))
+        : primary == Acting[0] && Acting.Order().SequenceEqual(set.Where(static o => o.IsValid).Order());
 
     /// <summary>Whether the replica's log overlaps the authoritative log, so that it can catch up by log-based recovery.</summary>
     private static bool CanRecoverFromLog(PgInfo info, PgInfo best) => !info.IsIncomplete && info.IsContiguousWith(best.LogTail);
@@ -109,7 +114,7 @@ internal sealed record ActingChoice(
     private static long CountChangesBehind(PgInfo info, PgInfo best) =>
         (long)best.LastUpdate.Version - (long)Math.Min(info.LastUpdate.Version, info.LastComplete.Version);
 
-    private static (Epoch Epoch, Epoch Interval) GetMaxLastEpochStarted(IReadOnlyList<(OsdId Osd, PgInfo Info)> copies) =>
+    public static (Epoch Epoch, Epoch Interval) GetMaxLastEpochStarted(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies) =>
         copies.Select(static c => (c.Info.History.LastEpochStarted, c.Info.History.LastIntervalStarted))
             .Concat(copies.Where(static c => !c.Info.IsIncomplete)
                 .Select(static c => (c.Info.LastEpochStarted, c.Info.LastIntervalStarted)))

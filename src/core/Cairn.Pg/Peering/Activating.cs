@@ -14,17 +14,16 @@ namespace Cairn.Pg.Peering;
 internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeeringState(pg, prior)
 {
     private bool _isDurable;
+    private bool _isBinding;
     private Epoch _started;
 
-    public override IEnumerable<OsdId> BlockedBy => GetPendingPeers();
+    public override IEnumerable<PeerId> BlockedBy => GetPendingPeers();
 
     public override void Enter()
     {
         _started = Pg.Map.Epoch;
-
-        // Below min_size no clients are served, so this does not count as an activation. If it did, this replica would be preferred over
-        // one that returns with writes that this replica missed.
-        var (epoch, interval) = Pg.HasMinSize ? (_started, Pg.Interval.Since) : choice.Started;
+        _isBinding = Pg.Backend.IsActivationBinding;
+        var (epoch, interval) = _isBinding ? (_started, Pg.Interval.Since) : choice.Started;
         Pg.SetLastEpochStarted(epoch, interval);
         Pg.Save(new StoreTransaction(), () =>
         {
@@ -37,7 +36,7 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
         SendRequests();
     }
 
-    public override void OnActivateAck(OsdId from, PgActivateAck message)
+    public override void OnActivateAck(PeerId from, PgActivateAck message)
     {
         if (message.Started == _started && Pg.Replicas.Contains(from))
         {
@@ -46,7 +45,13 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
         }
     }
 
-    public override void OnNotify(OsdId from, PgNotify message)
+    public override void OnTick()
+    {
+        base.OnTick();
+        AdvanceIfAllActive();
+    }
+
+    public override void OnNotify(PeerId from, PgNotify message)
     {
         // It is too late to choose another authoritative log, and unnecessary: every OSD that may have newer writes has replied.
         if (!Pg.Replicas.Contains(from))
@@ -55,12 +60,12 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
         }
     }
 
-    protected override bool IsInfoStale(OsdId osd) => Pg.Replicas.Contains(osd) && !Pg.Peers.Contains(osd);
+    protected override bool IsInfoStale(PeerId osd) => Pg.Replicas.Contains(osd) && !Pg.Peers.Contains(osd);
 
     /// <summary>The activation may already have changed the replicas, so they must be queried and activated again.</summary>
     protected override void RestartPeering()
     {
-        foreach (OsdId osd in Pg.Replicas)
+        foreach (PeerId osd in Pg.Replicas)
         {
             Pg.Peers.Remove(osd);
         }
@@ -70,7 +75,7 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
 
     protected override void SendPendingRequests()
     {
-        foreach (OsdId osd in GetPendingPeers())
+        foreach (PeerId osd in GetPendingPeers())
         {
             Activate(Pg.Peers[osd]);
         }
@@ -83,29 +88,29 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
             : peer.Common == Pg.Log.Head ? new LogSegment(Pg.Log.Head, Pg.Log.Head, [], [])
             : Pg.Log.GetSegmentAfter(peer.Common);
         Pg.Send(
-            peer.Osd, new PgActivate(Pg.BuildInfo(), Pg.PastIntervals, log, peer.RestartsBackfill, Pg.Lease.GetUnexpiredBounds(), _started)
+            peer.Id, new PgActivate(Pg.BuildInfo(), Pg.PastIntervals, log, peer.RestartsBackfill, Pg.Lease.GetUnexpiredBounds(), _started)
         {
             Pg = Pg.Id,
             Epoch = Pg.Map.Epoch,
         });
     }
 
-    private IEnumerable<OsdId> GetPendingPeers() => Pg.Replicas.Where(o => Pg.Peers[o].State != PeerState.Active);
+    private IEnumerable<PeerId> GetPendingPeers() => Pg.Replicas.Where(o => Pg.Peers[o].State != PeerState.Active);
 
     private void AdvanceIfAllActive()
     {
-        if (!_isDurable || GetPendingPeers().Any())
+        if (!_isDurable || GetPendingPeers().Any() || (_isBinding && !Pg.Backend.TryCommit(Pg.Log.Head)))
         {
             return;
         }
 
-        foreach (OsdId osd in Pg.Replicas)
+        foreach (PeerId osd in Pg.Replicas)
         {
             Pg.Peers[osd].OnAllActivated(Pg.Log.Head, Pg.LastEpochStarted, Pg.LastIntervalStarted);
         }
 
         Invariant.Require(Pg.HasUpThru, $"pg {Pg.Id} must not go active before up_thru reaches {Pg.Interval.Since}");
-        if (Pg.HasMinSize)
+        if (_isBinding)
         {
             Pg.OnAllActivated(_started);
         }

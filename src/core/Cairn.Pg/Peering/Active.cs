@@ -21,7 +21,7 @@ internal sealed class Active(PgCore pg) : PeeringState(pg)
         Pg.RecoveryCoordinator.OnTick();
     }
 
-    public override void OnNotify(OsdId from, PgNotify message)
+    public override void OnNotify(PeerId from, PgNotify message)
     {
         if (Pg.Interval.IsMember(from))
         {
@@ -32,5 +32,5 @@ internal sealed class Active(PgCore pg) : PeeringState(pg)
         Pg.RecoveryCoordinator.OnStrayNotify(from);
     }
 
-    public override void OnLogReply(OsdId from, PgLogReply message) => Pg.RecoveryCoordinator.OnLogReply(from, message);
+    public override void OnLogReply(PeerId from, PgLogReply message) => Pg.RecoveryCoordinator.OnLogReply(from, message);
 }

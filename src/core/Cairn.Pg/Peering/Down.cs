@@ -10,13 +10,13 @@ namespace Cairn.Pg.Peering;
 /// </summary>
 internal sealed class Down(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg, prior)
 {
-    public override IEnumerable<OsdId> BlockedBy => Prior.BlockedBy;
+    public override IEnumerable<PeerId> BlockedBy => Prior.BlockedBy;
 
     public override void Enter() =>
         Pg.LogEvent(Effects.PgEventLevel.Warning,
             $"is down: waiting for {string.Join(", ", Prior.BlockedBy)}, which may have writes that no other OSD has");
 
-    public override void OnNotify(OsdId from, PgNotify message)
+    public override void OnNotify(PeerId from, PgNotify message)
     {
         Pg.ProcessNotify(from, message);
         if (!Pg.BuildPriorSet().IsSameAs(Prior))
@@ -25,5 +25,5 @@ internal sealed class Down(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg, 
         }
     }
 
-    protected override bool IsInfoStale(OsdId osd) => false;
+    protected override bool IsInfoStale(PeerId osd) => false;
 }

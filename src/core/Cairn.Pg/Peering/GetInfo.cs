@@ -9,7 +9,7 @@ namespace Cairn.Pg.Peering;
 /// </summary>
 internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPriorSet())
 {
-    public override IEnumerable<OsdId> BlockedBy => GetPendingPeers();
+    public override IEnumerable<PeerId> BlockedBy => GetPendingPeers();
 
     public override void Enter()
     {
@@ -28,7 +28,7 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPrior
         AdvanceIfAllReported();
     }
 
-    public override void OnNotify(OsdId from, PgNotify message)
+    public override void OnNotify(PeerId from, PgNotify message)
     {
         Pg.ProcessNotify(from, message);
 
@@ -51,7 +51,7 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPrior
 
     protected override void SendPendingRequests()
     {
-        foreach (OsdId osd in GetPendingPeers())
+        foreach (PeerId osd in GetPendingPeers())
         {
             Pg.Send(osd, new PgQuery(QueryKind.Info, default) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
         }
@@ -60,9 +60,9 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPrior
     protected override void OnPriorSetUnchanged() => SendRequests();
 
     // An OSD whose info was discarded is simply queried again, like any that has not replied.
-    protected override bool IsInfoStale(OsdId osd) => false;
+    protected override bool IsInfoStale(PeerId osd) => false;
 
-    private IEnumerable<OsdId> GetPendingPeers() => Prior.Probe.Where(o => o != Pg.Whoami && !Pg.Peers.Contains(o));
+    private IEnumerable<PeerId> GetPendingPeers() => Prior.Probe.Where(o => o != Pg.Whoami && !Pg.Peers.Contains(o));
 
     private void AdvanceIfAllReported()
     {

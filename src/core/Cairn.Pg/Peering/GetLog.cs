@@ -38,7 +38,7 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
         }
     }
 
-    public override void OnLogReply(OsdId from, PgLogReply message)
+    public override void OnLogReply(PeerId from, PgLogReply message)
     {
         if (from != _choice!.Authority)
         {
@@ -60,10 +60,8 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
             return;
         }
 
-        LogMergeResult outcome = LogMerger.Merge(Pg.Log, Pg.Missing, Pg.LastBackfill, message.Log);
-        Pg.LogMergeSummary(outcome);
         var transaction = new StoreTransaction();
-        PgStorage.AddLogMergeResult(transaction, Pg.Log, outcome, Pg.Missing);
+        Pg.MergeLog(message.Log, transaction);
         Pg.CopyAuthoritativeStats(message.Info);
         Pg.Save(transaction);
 
@@ -84,7 +82,7 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
         // Request the log back to the replica that is furthest behind but can still catch up, so that our log can bring it up to date.
         PgInfo best = Pg.Peers[_choice!.Authority].Info;
         Eversion since = _needsFullLog ? Pg.Log.Tail : Pg.Log.Head;
-        foreach (OsdId osd in _choice.Acting.Concat(_choice.Backfill))
+        foreach (PeerId osd in _choice.Acting.Concat(_choice.Backfill))
         {
             if (Pg.Peers.TryGet(osd, out Peer? peer) && peer.Info.IsContiguousWith(best.LogTail) && peer.Info.LastUpdate < since)
             {

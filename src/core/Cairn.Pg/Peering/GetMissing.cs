@@ -13,7 +13,7 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
     public override void Enter()
     {
         Pg.SetBackfillTargets(choice.Backfill);
-        foreach (OsdId osd in Pg.Replicas)
+        foreach (PeerId osd in Pg.Replicas)
         {
             Peer peer = Pg.GetOrAddPeer(osd);
             if (peer.State != PeerState.InfoReceived)
@@ -35,7 +35,7 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
         AdvanceIfAllMissingKnown();
     }
 
-    public override void OnLogReply(OsdId from, PgLogReply message)
+    public override void OnLogReply(PeerId from, PgLogReply message)
     {
         if (!Pg.Replicas.Contains(from) || Pg.Peers[from].State != PeerState.InfoReceived)
         {
@@ -56,13 +56,13 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
 
     protected override void SendPendingRequests()
     {
-        foreach (OsdId osd in GetPendingPeers())
+        foreach (PeerId osd in GetPendingPeers())
         {
             Pg.QueryMissing(Pg.Peers[osd]);
         }
     }
 
-    private IEnumerable<OsdId> GetPendingPeers() => Pg.Replicas.Where(o => Pg.Peers[o].State == PeerState.InfoReceived);
+    private IEnumerable<PeerId> GetPendingPeers() => Pg.Replicas.Where(o => Pg.Peers[o].State == PeerState.InfoReceived);
 
     private void AdvanceIfAllMissingKnown()
     {

@@ -10,7 +10,7 @@ internal sealed class Incomplete(PgCore pg, PriorSet prior) : PrimaryPeeringStat
     public override void Enter() =>
         Pg.LogEvent(Effects.PgEventLevel.Warning, "is incomplete: no responding OSD has a complete, up-to-date replica");
 
-    public override void OnNotify(OsdId from, PgNotify message)
+    public override void OnNotify(PeerId from, PgNotify message)
     {
         Pg.ProcessNotify(from, message);
         Pg.TransitionTo(new GetInfo(Pg));

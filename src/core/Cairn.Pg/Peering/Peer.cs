@@ -20,11 +20,11 @@ internal enum PeerState
 }
 
 /// <summary>The primary's view of another replica of the PG.</summary>
-internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
+internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
 {
     private readonly HashSet<(ObjectId, Eversion)> _absent = [];
 
-    public OsdId Osd { get; } = osd;
+    public PeerId Id { get; } = osd;
 
     public PeerState State { get; private set; }
 
@@ -64,7 +64,7 @@ internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
     /// <param name="common">The newest version that its log has in common with ours.</param>
     public void SetMissing(PgInfo reported, MissingSet missing, Eversion common)
     {
-        Invariant.Require(State == PeerState.InfoReceived, $"the missing set of {Osd} must be set only once");
+        Invariant.Require(State == PeerState.InfoReceived, $"the missing set of {Id} must be set only once");
         (Info, Missing, Common) = (reported, missing, common);
         State = PeerState.MissingKnown;
     }
@@ -79,14 +79,14 @@ internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
     /// <summary>Discards the missing set, because a different log may be authoritative now.</summary>
     public void ResetMissing()
     {
-        Invariant.Require(State != PeerState.Active, $"{Osd} must be queried again before its missing set is recomputed");
+        Invariant.Require(State != PeerState.Active, $"{Id} must be queried again before its missing set is recomputed");
         (State, Missing, RestartsBackfill) = (PeerState.InfoReceived, null, false);
     }
 
     /// <summary>Called when the peer is instructed to adopt our log.</summary>
     public void BeginActivation()
     {
-        Invariant.Require(State == PeerState.MissingKnown, $"the missing set of {Osd} must be known before it is activated");
+        Invariant.Require(State == PeerState.MissingKnown, $"the missing set of {Id} must be known before it is activated");
         LastBackfillStarted = RestartsBackfill ? BackfillCursor.Start : Info.LastBackfill;
     }
 
@@ -94,7 +94,7 @@ internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
     /// <param name="head">The head of the log that it adopted.</param>
     public void MarkActive(Eversion head)
     {
-        Invariant.Require(State != PeerState.InfoReceived, $"{Osd} must be sent the authoritative log before it becomes active");
+        Invariant.Require(State != PeerState.InfoReceived, $"{Id} must be sent the authoritative log before it becomes active");
         State = PeerState.Active;
         Committed = head;
     }
@@ -102,7 +102,7 @@ internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
     /// <summary>Called when all replicas are active. Updates the info to what the peer would report now.</summary>
     public void OnAllActivated(Eversion head, Epoch started, Epoch interval)
     {
-        Invariant.Require(State == PeerState.Active, $"{Osd} must be active before the PG serves I/O");
+        Invariant.Require(State == PeerState.Active, $"{Id} must be active before the PG serves I/O");
         Info = Info with
         {
             LastUpdate = head, LastEpochStarted = started, LastIntervalStarted = interval, LastBackfill = LastBackfillStarted,
@@ -112,7 +112,7 @@ internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
     /// <summary>Records that the writes up to this version are durable on the peer.</summary>
     public void SetLastCommitted(Eversion version)
     {
-        Invariant.Require(State == PeerState.Active && version > Committed, $"{Osd} must be active and must commit writes in order");
+        Invariant.Require(State == PeerState.Active && version > Committed, $"{Id} must be active and must commit writes in order");
         Committed = version;
     }
 
@@ -127,7 +127,7 @@ internal sealed class Peer(OsdId osd, PgInfo info, Epoch infoEpoch)
     {
         Invariant.Require(
             cursor.CompareTo(LastBackfillStarted) <= 0,
-            $"last_backfill of {Osd} must not be beyond the last object sent to that OSD");
+            $"last_backfill of {Id} must not be beyond the last object sent to that OSD");
         Info = Info with { LastBackfill = cursor };
     }
 

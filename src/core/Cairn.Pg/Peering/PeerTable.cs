@@ -13,13 +13,13 @@ internal sealed class PeerTable
 
     public IEnumerable<Peer> All => _peers;
 
-    public Peer this[OsdId osd] => TryGet(osd, out Peer? peer) ? peer : throw new InvariantException($"{osd} has not sent its PG info");
+    public Peer this[PeerId osd] => TryGet(osd, out Peer? peer) ? peer : throw new InvariantException($"{osd} has not sent its PG info");
 
-    public bool TryGet(OsdId osd, [NotNullWhen(true)] out Peer? found)
+    public bool TryGet(PeerId osd, [NotNullWhen(true)] out Peer? found)
     {
         foreach (Peer peer in _peers)
         {
-            if (peer.Osd == osd)
+            if (peer.Id == osd)
             {
                 found = peer;
                 return true;
@@ -30,13 +30,13 @@ internal sealed class PeerTable
         return false;
     }
 
-    public bool Contains(OsdId osd) => TryGet(osd, out _);
+    public bool Contains(PeerId osd) => TryGet(osd, out _);
 
     /// <summary>Records the info that a peer sent.</summary>
-    public void SetInfo(OsdId osd, PgInfo info, Epoch epoch) =>
-        _peers = [.. _peers.Where(p => p.Osd != osd).Append(new Peer(osd, info, epoch)).OrderBy(static p => p.Osd)];
+    public void SetInfo(PeerId osd, PgInfo info, Epoch epoch) =>
+        _peers = [.. _peers.Where(p => p.Id != osd).Append(new Peer(osd, info, epoch)).OrderBy(static p => p.Id)];
 
-    public void Remove(OsdId osd) => _peers = [.. _peers.Where(p => p.Osd != osd)];
+    public void Remove(PeerId osd) => _peers = [.. _peers.Where(p => p.Id != osd)];
 
     public void ResetMissingSets()
     {
@@ -48,7 +48,7 @@ internal sealed class PeerTable
 
     /// <summary>Removes the peers that went down or restarted since they reported, because they may have lost what they reported.</summary>
     public void RemoveStale(OsdMap map) =>
-        _peers = [.. _peers.Where(p => map.GetOsd(p.Osd) is { Up: true } state && state.UpFrom <= p.InfoEpoch)];
+        _peers = [.. _peers.Where(p => map.GetOsd(p.Id.Osd) is { Up: true } state && state.UpFrom <= p.InfoEpoch)];
 
     public void Clear() => _peers = [];
 }

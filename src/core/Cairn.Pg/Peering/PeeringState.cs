@@ -11,7 +11,7 @@ internal abstract class PeeringState(PgCore pg)
 {
     protected PgCore Pg { get; } = pg;
 
-    public virtual IEnumerable<OsdId> BlockedBy => [];
+    public virtual IEnumerable<PeerId> BlockedBy => [];
 
     public virtual void Enter()
     {
@@ -26,31 +26,31 @@ internal abstract class PeeringState(PgCore pg)
     {
     }
 
-    public virtual void OnNotify(OsdId from, PgNotify message)
+    public virtual void OnNotify(PeerId from, PgNotify message)
     {
     }
 
-    public virtual void OnQuery(OsdId from, PgQuery message)
+    public virtual void OnQuery(PeerId from, PgQuery message)
     {
     }
 
-    public virtual void OnLogReply(OsdId from, PgLogReply message)
+    public virtual void OnLogReply(PeerId from, PgLogReply message)
     {
     }
 
-    public virtual void OnActivate(OsdId from, PgActivate message)
+    public virtual void OnActivate(PeerId from, PgActivate message)
     {
     }
 
-    public virtual void OnActivateAck(OsdId from, PgActivateAck message)
+    public virtual void OnActivateAck(PeerId from, PgActivateAck message)
     {
     }
 
-    public virtual void OnHistoryUpdate(OsdId from, PgHistoryUpdate message)
+    public virtual void OnHistoryUpdate(PeerId from, PgHistoryUpdate message)
     {
     }
 
-    public virtual void OnRemove(OsdId from, PgRemove message)
+    public virtual void OnRemove(PeerId from, PgRemove message)
     {
     }
 }

@@ -8,9 +8,9 @@ namespace Cairn.Pg.Peering;
 /// <param name="State">The name of its peering state, such as <c>GetInfo</c>.</param>
 /// <param name="Peers">The peers that have sent their info to the primary in this interval.</param>
 public sealed record PeeringStatus(
-    string State, PgInfo Info, PastIntervals Past, IReadOnlyList<(OsdId Osd, PgInfo Info, int? Missing)> Peers)
+    string State, PgInfo Info, PastIntervals Past, IReadOnlyList<(PeerId Osd, PgInfo Info, int? Missing)> Peers)
 {
     public static PeeringStatus From(PlacementGroup pg) => new(
         pg.Core.State.GetType().Name, pg.Info, pg.Core.PastIntervals,
-        [.. pg.Core.Peers.All.Select(static p => (p.Osd, p.Info, p.Missing?.Count))]);
+        [.. pg.Core.Peers.All.Select(static p => (p.Id, p.Info, p.Missing?.Count))]);
 }

@@ -26,7 +26,7 @@ internal abstract class PrimaryPeeringState(PgCore pg, PriorSet prior) : Peering
         OnPriorSetUnchanged();
     }
 
-    public override void OnNotify(OsdId from, PgNotify message)
+    public override void OnNotify(PeerId from, PgNotify message)
     {
         if (Pg.Peers.Contains(from))
         {
@@ -67,5 +67,5 @@ internal abstract class PrimaryPeeringState(PgCore pg, PriorSet prior) : Peering
     }
 
     /// <summary>Whether a member has restarted since it replied.</summary>
-    protected virtual bool IsInfoStale(OsdId osd) => !Pg.Peers.Contains(osd);
+    protected virtual bool IsInfoStale(PeerId osd) => !Pg.Peers.Contains(osd);
 }

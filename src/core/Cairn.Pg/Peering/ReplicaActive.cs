@@ -24,7 +24,7 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
     }
 
     /// <summary>Handles a repeated activation. The primary resends it if our acknowledgement was lost.</summary>
-    public override void OnActivate(OsdId from, PgActivate message)
+    public override void OnActivate(PeerId from, PgActivate message)
     {
         if (from != Pg.Interval.Primary)
         {
@@ -48,7 +48,7 @@ internal sealed class ReplicaActive(PgCore pg, Epoch started) : Stray(pg)
         SendActivateAck();
     }
 
-    public override void OnHistoryUpdate(OsdId from, PgHistoryUpdate message)
+    public override void OnHistoryUpdate(PeerId from, PgHistoryUpdate message)
     {
         if (from == Pg.Interval.Primary)
         {

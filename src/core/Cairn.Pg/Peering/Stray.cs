@@ -27,7 +27,7 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         }
     }
 
-    public override void OnQuery(OsdId from, PgQuery message)
+    public override void OnQuery(PeerId from, PgQuery message)
     {
         if (from != Pg.Interval.Primary)
         {
@@ -40,12 +40,13 @@ internal class Stray(PgCore pg) : PeeringState(pg)
             return;
         }
 
-        Pg.Send(
-            from, new PgLogReply(
-                Pg.BuildInfo(), Pg.Log.GetSegmentAfter(message.Since), [.. Pg.Missing.Items]) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
+        Pg.Send(from, new PgLogReply(Pg.BuildInfo(), Pg.Log.GetSegmentAfter(message.Since), [.. Pg.Missing.Items])
+        {
+            Pg = Pg.Id, Epoch = Pg.Map.Epoch, Pending = Pg.Backend.PendingVersions,
+        });
     }
 
-    public override void OnActivate(OsdId from, PgActivate message)
+    public override void OnActivate(PeerId from, PgActivate message)
     {
         if (from != Pg.Interval.Primary || !Pg.Interval.IsMember(Pg.Whoami))
         {
@@ -60,9 +61,7 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         }
         else
         {
-            LogMergeResult outcome = LogMerger.Merge(Pg.Log, Pg.Missing, Pg.LastBackfill, message.Log);
-            Pg.LogMergeSummary(outcome);
-            PgStorage.AddLogMergeResult(transaction, Pg.Log, outcome, Pg.Missing);
+            Pg.MergeLog(message.Log, transaction);
             Pg.CopyAuthoritativeStats(message.Info);
         }
 
@@ -74,7 +73,7 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         Pg.Save(transaction, active.OnDurable);
     }
 
-    public override void OnRemove(OsdId from, PgRemove message)
+    public override void OnRemove(PeerId from, PgRemove message)
     {
         if (from == Pg.Interval.Primary && !Pg.Interval.IsMember(Pg.Whoami))
         {

@@ -7,7 +7,7 @@ namespace Cairn.Pg.Peering;
 /// <summary>
 /// The primary has requested a different acting set (<c>pg_temp</c>) from the monitor. The map that grants it starts a new interval.
 /// </summary>
-internal sealed class WaitActingChange(PgCore pg, PriorSet prior, ImmutableArray<OsdId> wanted) : PrimaryPeeringState(pg, prior)
+internal sealed class WaitActingChange(PgCore pg, PriorSet prior, ImmutableArray<PeerId> wanted) : PrimaryPeeringState(pg, prior)
 {
     public override void Enter() => SendRequests();
 
@@ -15,7 +15,7 @@ internal sealed class WaitActingChange(PgCore pg, PriorSet prior, ImmutableArray
 
     protected override void OnPriorSetUnchanged()
     {
-        if (wanted.Any(o => !Pg.Map.IsUp(o)))
+        if (wanted.Any(o => o.IsValid && !Pg.Map.IsUp(o.Osd)))
         {
             Pg.TransitionTo(new GetInfo(Pg));
         }

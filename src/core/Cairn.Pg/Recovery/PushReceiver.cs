@@ -19,7 +19,7 @@ internal sealed class PushReceiver(PgContext pg)
     public void EndInterval() => _partial.Clear();
 
     /// <summary>Handles a chunk that the primary has pushed to this replica.</summary>
-    public void OnPush(OsdId from, Push push)
+    public void OnPush(PeerId from, Push push)
     {
         if (pg.State is not ReplicaActive || from != pg.Interval.Primary)
         {
@@ -69,6 +69,7 @@ internal sealed class PushReceiver(PgContext pg)
             transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0)); // From now on it is a mix of two versions.
         }
 
+        pg.Backend.OnPushReceived(push.Object);
         AddData(push, transaction);
         if (push.CloneInfo is { } clone)
         {

@@ -51,7 +51,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
 
     /// <param name="isUrgent">Whether a client is waiting for the object.</param>
     /// <param name="onComplete">Called with true when the object has been recovered, or with false if the source does not have it.</param>
-    public void StartPull(MissingItem item, OsdId source, bool isUrgent, Action<bool> onComplete)
+    public void StartPull(MissingItem item, PeerId source, bool isUrgent, Action<bool> onComplete)
     {
         ObjectId id = item.Object;
         bool hasOlder = pg.Peers[source].ProtocolVersion >= PgProtocol.DeltaRecovery
@@ -111,7 +111,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// The version that all targets have. If zero, they need the entire object, and writes are blocked for the entire transfer.
     /// </param>
     /// <param name="onComplete">Called with true when all targets have the object, or with false if it cannot be read locally.</param>
-    public void StartPush(ObjectId id, Eversion since, SortedSet<OsdId> targets, Action<bool> onComplete)
+    public void StartPush(ObjectId id, Eversion since, SortedSet<PeerId> targets, Action<bool> onComplete)
     {
         var push = new RecoveryOp(id, Eversion.Zero)
             { Since = since, Targets = targets, OnComplete = onComplete, SentAtMs = long.MaxValue };
@@ -122,7 +122,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             BlockWritesAndPush(push);
         }
 
-        if (!DeltaPushBuilder.TryReadAhead(pg, id, since, OnRead))
+        if (!pg.Backend.HasWholeCopies || !DeltaPushBuilder.TryReadAhead(pg, id, since, OnRead))
         {
             BlockWritesAndPush(push);
         }
@@ -137,9 +137,9 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// <returns>
     /// False if the clones are not pushed ahead, usually because there are few. <see cref="StartPush"/> then sends them with the head.
     /// </returns>
-    public bool TryStartClonePush(ObjectId id, Eversion since, SortedSet<OsdId> targets, Action<Eversion> onComplete)
+    public bool TryStartClonePush(ObjectId id, Eversion since, SortedSet<PeerId> targets, Action<Eversion> onComplete)
     {
-        if (_unreadable.Contains(id) || targets.Any(o => pg.Peers[o].ProtocolVersion < PgProtocol.ClonesFirst)
+        if (!pg.Backend.HasWholeCopies || _unreadable.Contains(id) || targets.Any(o => pg.Peers[o].ProtocolVersion < PgProtocol.ClonesFirst)
             || ClonePushBuilder.FindCloneToPushAhead(pg, id, since) is not { } newest)
         {
             return false;
@@ -173,28 +173,51 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         }
     }
 
-    public void OnPull(OsdId from, Pull pull)
+    public void OnPull(PeerId from, Pull pull)
     {
         if (from != pg.Interval.Primary || pg.State is not Stray || !_pullsInProgress.Add((pull.Object, pull.From)))
         {
             return;
         }
 
-        PushBuilder.Build(pg, pull.Object, pull.Version, new DeltaBase(pull.Since, pull.ProtocolVersion), null, pull.From, (push, error) =>
+        pg.Backend.BuildPush(pull.Object, pull.Version, new DeltaBase(pull.Since, pull.ProtocolVersion), null, pull.From, (push, error) =>
         {
             _pullsInProgress.Remove((pull.Object, pull.From));
             pg.Send(from, push is not null ? push : new PullRefused(pull.Object, pull.Version, error) { Pg = pg.Id, Epoch = pg.Map.Epoch });
         });
     }
 
-    public void OnPush(OsdId from, Push push)
+    public void OnPush(PeerId from, Push push)
     {
         if (!_active.TryGetValue(push.Object, out RecoveryOp? pull) || pull.Source != from || pull.Version != push.Version
-            || pull.From != push.From)
+            || pull.From != push.From || pull.IsCompleting)
         {
             return;
         }
 
+        pull.IsCompleting = true;
+        pg.Backend.CompletePush(push, pg.Whoami, (chunk, error) =>
+        {
+            pull.IsCompleting = false;
+            if (_active.GetValueOrDefault(pull.Object) != pull)
+            {
+                return;
+            }
+
+            if (chunk is not null)
+            {
+                ApplyPulledChunk(pull, chunk);
+                return;
+            }
+
+            pg.LogEvent(PgEventLevel.Warning, $"cannot rebuild {pull.Object}: {error}");
+            _active.Remove(pull.Object);
+            pg.ReevaluateRecovery();
+        });
+    }
+
+    private void ApplyPulledChunk(RecoveryOp pull, Push push)
+    {
         bool isLast = push.Next is null;
         pull.Since = push.Since; // Zero if the source cannot determine the changes and sends the entire object.
         RecoveredBytes += push.DataBytes;
@@ -214,7 +237,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         }
     }
 
-    public void OnPullRefused(OsdId from, PullRefused message)
+    public void OnPullRefused(PeerId from, PullRefused message)
     {
         if (_active.TryGetValue(message.Object, out RecoveryOp? pull) && pull.Source == from && pull.Version == message.Version)
         {
@@ -224,7 +247,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         }
     }
 
-    public void OnPushReply(OsdId from, PushReply message)
+    public void OnPushReply(PeerId from, PushReply message)
     {
         if (!_active.TryGetValue(message.Object, out RecoveryOp? push) || push.Version != message.Version || push.From != message.From
             || !push.AwaitingAck.Remove(from))
@@ -264,7 +287,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
                 BlockWritesAndPush(recovery);
             }
 
-            if (recovery.SentAtMs == long.MaxValue || pg.NowMs - recovery.SentAtMs < 3 * pg.Options.ResendMs)
+            if (recovery.SentAtMs == long.MaxValue || recovery.IsCompleting || pg.NowMs - recovery.SentAtMs < 3 * pg.Options.ResendMs)
             {
                 continue;
             }
@@ -346,7 +369,18 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         }
         else
         {
-            PushBuilder.Build(pg, push.Object, push.Version, since, push.ReadAhead, from, OnBuilt);
+            pg.Backend.BuildPush(push.Object, push.Version, since, push.ReadAhead, from, OnOutlined);
+        }
+
+        void OnOutlined(Push? chunk, string error)
+        {
+            if (chunk is null)
+            {
+                OnBuilt(null, error);
+                return;
+            }
+
+            pg.Backend.CompletePush(chunk, push.Targets.Min, OnBuilt);
         }
 
         void OnBuilt(Push? chunk, string error)
@@ -366,7 +400,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             push.Since = chunk.Since; // Zero if the changes are unknown, and everything is sent.
             push.Next = chunk.Next;
             RecoveredBytes += chunk.DataBytes;
-            foreach (OsdId osd in push.Targets.Where(o => !push.Finished.Contains(o)))
+            foreach (PeerId osd in push.Targets.Where(o => !push.Finished.Contains(o)))
             {
                 push.AwaitingAck.Add(osd);
                 pg.Send(osd, chunk);

@@ -27,15 +27,15 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     public ReadAhead? ReadAhead { get; set; }
 
     /// <summary>The OSD that the object is pulled from; null for a push.</summary>
-    public OsdId? Source { get; init; }
+    public PeerId? Source { get; init; }
 
-    public SortedSet<OsdId> Targets { get; init; } = [];
+    public SortedSet<PeerId> Targets { get; init; } = [];
 
     /// <summary>The targets that have acknowledged the last chunk. They are skipped if the transfer restarts for the others.</summary>
-    public SortedSet<OsdId> Finished { get; } = [];
+    public SortedSet<PeerId> Finished { get; } = [];
 
     /// <summary>The targets that have not acknowledged the current chunk yet.</summary>
-    public SortedSet<OsdId> AwaitingAck { get; } = [];
+    public SortedSet<PeerId> AwaitingAck { get; } = [];
 
     /// <summary>Where the current chunk starts.</summary>
     public TransferCursor From { get; set; } = TransferCursor.Start;
@@ -44,6 +44,9 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     public TransferCursor? Next { get; set; }
 
     public long SentAtMs { get; set; }
+
+    /// <summary>Whether the backend is completing a pulled chunk.</summary>
+    public bool IsCompleting { get; set; }
 
     /// <summary>How many times the current chunk has been resent.</summary>
     public int Resends { get; set; }

@@ -50,6 +50,12 @@ internal sealed class RecoveryScheduler(
     /// <returns>Whether a peer may have the object.</returns>
     public bool TryRepairLocalCopy(ObjectId id)
     {
+        if (!pg.Backend.HasWholeCopies)
+        {
+            missingLocator.DiscoverUnfound();
+            return !pg.Backend.IsReadable(id); // Then the operation waits for a stray. Otherwise all shards have been tried.
+        }
+
         if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || !missingLocator.MightExistOnPeer(id, stat.Version))
         {
             return false;
@@ -64,7 +70,8 @@ internal sealed class RecoveryScheduler(
     /// </summary>
     public void MarkLocalCopyMissing(ObjectId id)
     {
-        if (locks.IsQuiesced(id) && !pg.Missing.Contains(id) && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
+        if (pg.Backend.HasWholeCopies && locks.IsQuiesced(id) && !pg.Missing.Contains(id)
+            && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
         {
             missingLocator.MarkMissing(id, stat.Version);
             pg.IsClean = false;
@@ -110,11 +117,11 @@ internal sealed class RecoveryScheduler(
             }
         }
 
-        foreach (OsdId osd in pg.Replicas.Where(o => !writeReplicator.IsFull(o)))
+        foreach (PeerId osd in pg.Replicas.Where(o => !writeReplicator.IsFull(o)))
         {
             foreach (ObjectId id in pg.Peers[osd].Missing?.InLogOrder ?? [])
             {
-                if (!pg.Missing.Contains(id) && !recoveryManager.IsActive(id))
+                if (!pg.Missing.Contains(id) && !recoveryManager.IsActive(id) && pg.Backend.IsReadable(id))
                 {
                     yield return id;
                 }
@@ -142,16 +149,17 @@ internal sealed class RecoveryScheduler(
         }
 
         // Urgent objects are also pushed to full OSDs, because a client may need the object to be recovered in order to remove it.
-        var targets = new SortedSet<OsdId>(
+        var targets = new SortedSet<PeerId>(
             pg.Replicas.Where(o => pg.Peers[o].Missing!.Contains(id) && (_urgent.Contains(id) || !writeReplicator.IsFull(o))));
-        if (targets.Count == 0 || !pg.Catalog.TryStat(pg.Id, id, out _))
+        if (targets.Count == 0 || !pg.Catalog.TryStat(pg.Id, id, out _) || !pg.Backend.IsReadable(id))
         {
             return false;
         }
 
         // A delta only serves the targets that have its base version. Targets with another version are served afterwards.
         Eversion since = GetPeerObjectVersion(targets.Min, id);
-        targets.RemoveWhere(o => GetPeerObjectVersion(o, id) != since);
+        ShardId shard = targets.Min.Shard;
+        targets.RemoveWhere(o => GetPeerObjectVersion(o, id) != since || o.Shard != shard);
         if (recoveryManager.TryStartClonePush(id, since, targets, has => OnClonesPushed(id, targets, has)))
         {
             ReviseHave(id, targets, Eversion.Zero); // They have no usable version until the transfer ends.
@@ -165,7 +173,7 @@ internal sealed class RecoveryScheduler(
     }
 
     /// <summary>Returns the version that a peer has of a missing object, or zero if the entire object must be sent.</summary>
-    private Eversion GetPeerObjectVersion(OsdId osd, ObjectId id)
+    private Eversion GetPeerObjectVersion(PeerId osd, ObjectId id)
     {
         Peer peer = pg.Peers[osd];
         return peer.ProtocolVersion >= PgProtocol.DeltaRecovery && peer.Missing!.TryGet(id, out MissingItem item)
@@ -173,7 +181,7 @@ internal sealed class RecoveryScheduler(
             : Eversion.Zero;
     }
 
-    private void OnPulled(MissingItem item, OsdId source, bool done)
+    private void OnPulled(MissingItem item, PeerId source, bool done)
     {
         ObjectId id = item.Object;
         if (!done)
@@ -194,7 +202,7 @@ internal sealed class RecoveryScheduler(
     }
 
     /// <summary>Called when the targets have received the clones and still need the head.</summary>
-    private void OnClonesPushed(ObjectId id, SortedSet<OsdId> targets, Eversion has)
+    private void OnClonesPushed(ObjectId id, SortedSet<PeerId> targets, Eversion has)
     {
         ReviseHave(id, targets, has);
         if (!TryRecover(id))
@@ -206,15 +214,15 @@ internal sealed class RecoveryScheduler(
         pg.ReevaluateRecovery();
     }
 
-    private void ReviseHave(ObjectId id, SortedSet<OsdId> targets, Eversion has)
+    private void ReviseHave(ObjectId id, SortedSet<PeerId> targets, Eversion has)
     {
-        foreach (OsdId osd in targets)
+        foreach (PeerId osd in targets)
         {
             pg.Peers[osd].Missing!.ReviseHave(id, has);
         }
     }
 
-    private void OnPushed(ObjectId id, SortedSet<OsdId> targets, bool done)
+    private void OnPushed(ObjectId id, SortedSet<PeerId> targets, bool done)
     {
         if (!done)
         {
@@ -222,7 +230,7 @@ internal sealed class RecoveryScheduler(
             return;
         }
 
-        foreach (OsdId osd in targets)
+        foreach (PeerId osd in targets)
         {
             pg.Peers[osd].Missing!.Remove(id);
         }

@@ -43,14 +43,14 @@ internal sealed class CleanStateTracker(
         pg.PastIntervals = PastIntervals.None;
         scrub.OnClean();
         pg.ShareHistory();
-        if (pg.Map.PgTemp.ContainsKey(pg.Id) && pg.Interval.Acting.Order().SequenceEqual(pg.Interval.Up.Order()))
+        if (pg.Map.PgTemp.ContainsKey(pg.Id.WithoutShard) && pg.Interval.Acting.Order().SequenceEqual(pg.Interval.Up.Order()))
         {
             pg.RequestPgTemp([]);
         }
 
         foreach (Peer peer in pg.Peers.All.ToArray())
         {
-            RemoveStray(peer.Osd);
+            RemoveStray(peer.Id);
         }
 
         pg.MarkStatsDirty();
@@ -58,7 +58,7 @@ internal sealed class CleanStateTracker(
     }
 
     /// <summary>Instructs an OSD outside the up and acting sets to delete its copy of the PG.</summary>
-    public void RemoveStray(OsdId osd)
+    public void RemoveStray(PeerId osd)
     {
         if (!pg.Interval.IsMember(osd))
         {
@@ -70,7 +70,7 @@ internal sealed class CleanStateTracker(
     private void ContinueRecount()
     {
         // A write of this input is not visible in the catalog yet.
-        if (writeReplicator.LastWriteInput == pg.InputSerial || !(pg.Recount ??= new StatsRecount(pg)).Step())
+        if (writeReplicator.LastWriteInput == pg.InputSerial || !(pg.Recount ??= new StatsRecount(pg)).Step(writeReplicator.Unapplied))
         {
             pg.WakeAt(pg.NowMs);
             return;

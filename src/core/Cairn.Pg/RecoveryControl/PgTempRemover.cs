@@ -31,7 +31,7 @@ internal sealed class PgTempRemover(PgContext pg)
             return null;
         }
 
-        foreach (OsdId osd in pg.Replicas)
+        foreach (PeerId osd in pg.Replicas)
         {
             pg.Peers[osd].MarkUpToDate(pg.Log.Head, pg.Log.Tail);
         }

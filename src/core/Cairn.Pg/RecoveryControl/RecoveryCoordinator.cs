@@ -1,6 +1,5 @@
 using Cairn.Maps;
 using Cairn.Objects;
-using Cairn.Pg.Backends;
 using Cairn.Pg.Backfill;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Leases;
@@ -121,7 +120,7 @@ internal sealed class RecoveryCoordinator
 
     public void OnLocalRevoked() => _reservations.OnRevoked();
 
-    public void OnRemoteGranted(OsdId from) => _reservations.OnRemoteGranted(from);
+    public void OnRemoteGranted(PeerId from) => _reservations.OnRemoteGranted(from);
 
     public void OnRemoteRevoked() => _reservations.OnRevoked();
 
@@ -130,7 +129,7 @@ internal sealed class RecoveryCoordinator
     public void OnFullnessChanged() => ScheduleWork();
 
     /// <summary>Called when a stray reports to the primary. It may have unfound objects, but it is removed once the PG is clean.</summary>
-    public void OnStrayNotify(OsdId osd)
+    public void OnStrayNotify(PeerId osd)
     {
         if (_pg.IsClean)
         {
@@ -142,7 +141,7 @@ internal sealed class RecoveryCoordinator
         }
     }
 
-    public void OnLogReply(OsdId from, PgLogReply message)
+    public void OnLogReply(PeerId from, PgLogReply message)
     {
         if (_missingLocator.TryAddSource(from, message))
         {
@@ -156,7 +155,7 @@ internal sealed class RecoveryCoordinator
     /// </summary>
     public bool CanWrite(ObjectId id)
     {
-        return !_recoveryManager.BlocksWrites(id) && ReplicatedBackend.CanWriteDegraded(_pg, id) && !_backfills.IsBackfilling(id)
+        return !_recoveryManager.BlocksWrites(id) && _pg.Backend.CanWriteDegraded(id) && !_backfills.IsBackfilling(id)
             && !_scrub.BlocksWrite(id);
     }
 
@@ -240,7 +239,7 @@ internal sealed class RecoveryCoordinator
         if (_backfills.IsNeeded)
         {
             bool held = paused || _pg.Map.Flags.HasFlag(OsdMapFlags.NoBackfill)
-                || (_pg.Map.Flags.HasFlag(OsdMapFlags.NoRebalance) && _pg.Interval.Acting.Length >= _pg.Pool.Size);
+                || (_pg.Map.Flags.HasFlag(OsdMapFlags.NoRebalance) && _pg.Interval.ActingCount >= _pg.Pool.Size);
             return held ? RecoveryPhase.None : RecoveryPhase.Backfill;
         }
 
@@ -253,7 +252,7 @@ internal sealed class RecoveryCoordinator
         int priority = IsForced ? ReservationPriority.Forced
             : !_pg.HasMinSize ? ReservationPriority.Inactive
             : !isBackfill ? ReservationPriority.Recovery
-            : _pg.Interval.Acting.Length < _pg.Pool.Size ? ReservationPriority.DegradedBackfill : ReservationPriority.Backfill;
+            : _pg.Interval.ActingCount < _pg.Pool.Size ? ReservationPriority.DegradedBackfill : ReservationPriority.Backfill;
         _reservations.Request(
             priority,
             isBackfill,

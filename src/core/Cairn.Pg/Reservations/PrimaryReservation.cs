@@ -14,8 +14,8 @@ namespace Cairn.Pg.Reservations;
 /// </remarks>
 internal sealed class PrimaryReservation(PgContext pg, Action onGranted, Action onLost)
 {
-    private readonly SortedSet<OsdId> _toRequest = [];
-    private readonly SortedSet<OsdId> _held = [];
+    private readonly SortedSet<PeerId> _toRequest = [];
+    private readonly SortedSet<PeerId> _held = [];
     private long _requestedAtMs;
     private int _priority;
     private bool _backfill;
@@ -25,7 +25,7 @@ internal sealed class PrimaryReservation(PgContext pg, Action onGranted, Action 
 
     public bool IsGranted { get; private set; }
 
-    public void Request(int priority, bool backfill, IEnumerable<OsdId> receivers)
+    public void Request(int priority, bool backfill, IEnumerable<PeerId> receivers)
     {
         Release();
         IsWanted = true;
@@ -42,7 +42,7 @@ internal sealed class PrimaryReservation(PgContext pg, Action onGranted, Action 
             return;
         }
 
-        foreach (OsdId osd in _held.Concat(_isLocalHeld ? _toRequest.Take(1) : []))
+        foreach (PeerId osd in _held.Concat(_isLocalHeld ? _toRequest.Take(1) : []))
         {
             pg.Send(osd, new ReserveRelease { Pg = pg.Id, Epoch = pg.Map.Epoch });
         }
@@ -83,7 +83,7 @@ internal sealed class PrimaryReservation(PgContext pg, Action onGranted, Action 
         }
     }
 
-    public void OnRemoteGranted(OsdId from)
+    public void OnRemoteGranted(PeerId from)
     {
         if (IsWanted && _isLocalHeld && _toRequest.Remove(from))
         {

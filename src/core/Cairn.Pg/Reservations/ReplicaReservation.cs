@@ -14,7 +14,7 @@ internal sealed class ReplicaReservation(PgContext pg)
     private bool _isHeld;
     private long _grantedAtMs;
 
-    public void OnRequest(OsdId from, ReserveRequest message)
+    public void OnRequest(PeerId from, ReserveRequest message)
     {
         if (from != pg.Interval.Primary || pg.State is not ReplicaActive)
         {
@@ -39,7 +39,7 @@ internal sealed class ReplicaReservation(PgContext pg)
         }
     }
 
-    public void OnRelease(OsdId from)
+    public void OnRelease(PeerId from)
     {
         if (from == pg.Interval.Primary)
         {

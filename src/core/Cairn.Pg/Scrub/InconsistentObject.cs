@@ -9,7 +9,7 @@ namespace Cairn.Pg.Scrub;
 /// <param name="Version">The version of the authoritative copy.</param>
 /// <param name="ErrorsByOsd">The inconsistent replicas and their errors, sorted by OSD.</param>
 public sealed record InconsistentObject(
-    ObjectId Object, OsdId? AuthoritativeOsd, Eversion Version, ImmutableSortedDictionary<OsdId, ScrubErrors> ErrorsByOsd)
+    ObjectId Object, PeerId? AuthoritativeOsd, Eversion Version, ImmutableSortedDictionary<PeerId, ScrubErrors> ErrorsByOsd)
 {
     /// <summary>Whether the replicas differ only in their data, which only a deep scrub reads.</summary>
     public bool IsDeepOnly => ErrorsByOsd.Values.All(static e => (e & ~(ScrubErrors.ReadError | ScrubErrors.DataMismatch)) == 0);

@@ -32,8 +32,8 @@ internal sealed class ScrubChunk(ulong sequence, ObjectId? after, ObjectId? upTo
 
     public long RequestedAtMs { get; set; }
 
-    public ImmutableSortedDictionary<OsdId, IReadOnlyList<ScrubEntry>> Maps { get; set; } =
-        ImmutableSortedDictionary<OsdId, IReadOnlyList<ScrubEntry>>.Empty;
+    public ImmutableSortedDictionary<PeerId, IReadOnlyList<ScrubEntry>> Maps { get; set; } =
+        ImmutableSortedDictionary<PeerId, IReadOnlyList<ScrubEntry>>.Empty;
 
     /// <summary>The objects whose writes are waiting for the chunk to finish.</summary>
     public SortedSet<ObjectId> BlockedObjects { get; } = [];

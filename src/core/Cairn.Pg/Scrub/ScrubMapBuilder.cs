@@ -114,7 +114,7 @@ internal sealed class ScrubMapBuilder
             {
                 _entries[_reading] = clone.Snapshot != ObjectId.Head
                     ? entry
-                    : entry with { DataDigest = Crc32C.Append(entry.DataDigest, data.Span) };
+                    : _pg.Backend.AddToDigest(entry, _request, offset, data);
             }
             else if (clone.Snapshot == ObjectId.Head || _pg.Catalog.TryStat(_pg.Id, clone, out _)) // Otherwise it was trimmed.
             {
@@ -134,7 +134,7 @@ internal sealed class ScrubMapBuilder
     {
         if (!_request.ClonesOnly)
         {
-            EnqueueReads(entry.Object, new StoredRange(0, entry.Size));
+            EnqueueReads(entry.Object, new StoredRange(0, _pg.Backend.GetStoredBytes(entry.Size)));
             return;
         }
 

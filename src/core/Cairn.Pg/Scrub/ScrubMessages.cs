@@ -26,4 +26,8 @@ public sealed record ScrubReport(ScrubFindings Findings) : PgMessage;
 /// <param name="DataDigest">CRC-32C of the data; 0 unless the scrub is deep.</param>
 /// <param name="ReadFailed">Whether the data could not be read or did not match its checksum.</param>
 public readonly record struct ScrubEntry(
-    ObjectId Object, Eversion Version, ulong Size, uint XattrDigest, uint OmapDigest, uint DataDigest, bool ReadFailed);
+    ObjectId Object, Eversion Version, ulong Size, uint XattrDigest, uint OmapDigest, uint DataDigest, bool ReadFailed)
+{
+    /// <summary>A shard's <see cref="Erasure.ShardSignature"/>, which it has instead of a data digest.</summary>
+    public ReadOnlyMemory<byte> Signature { get; init; }
+}

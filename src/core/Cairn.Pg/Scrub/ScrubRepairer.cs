@@ -38,7 +38,7 @@ internal static class ScrubRepairer
             return false;
         }
 
-        foreach (OsdId osd in found.ErrorsByOsd.Keys)
+        foreach (PeerId osd in found.ErrorsByOsd.Keys)
         {
             if (osd == pg.Whoami)
             {
@@ -55,7 +55,7 @@ internal static class ScrubRepairer
 
     private static void RemoveUnexpectedCopies(PgContext pg, InconsistentObject found)
     {
-        foreach (OsdId osd in found.ErrorsByOsd.Keys)
+        foreach (PeerId osd in found.ErrorsByOsd.Keys)
         {
             if (osd == pg.Whoami)
             {

@@ -57,7 +57,7 @@ internal sealed class Scrubber(
     private ObjectId? _clonesReadTo;
 
     /// <summary>The replicas with a clone that could not be read.</summary>
-    private readonly HashSet<(OsdId Osd, ObjectId Object)> _unreadableClones = [];
+    private readonly HashSet<(PeerId Osd, ObjectId Object)> _unreadableClones = [];
 
     private ScrubCommand? _running;
     private ScrubChunk? _chunk;
@@ -142,10 +142,11 @@ internal sealed class Scrubber(
     public void OnClean()
     {
         CompleteRepairs();
-        ScrubFindings left = findings.WithoutObsoleteErrors(c => !pg.Interval.IsMember(c.Osd) || pg.Map.GetOsd(c.Osd)?.Uuid != c.Store);
+        ScrubFindings left = findings.WithoutObsoleteErrors(
+            c => !pg.Interval.UpOsds.Concat(pg.Interval.ActingOsds).Contains(c.Osd) || pg.Map.GetOsd(c.Osd)?.Uuid != c.Store);
         if (!left.HasSameCounts(findings))
         {
-            Inconsistencies = [.. Inconsistencies.Where(i => i.ErrorsByOsd.Keys.Any(o => left.ByOsd.Any(c => c.Osd == o)))];
+            Inconsistencies = [.. Inconsistencies.Where(i => i.ErrorsByOsd.Keys.Any(o => left.ByOsd.Any(c => c.Osd == o.Osd)))];
             SaveFindings(left);
             SendScrubErrors(left);
         }
@@ -188,7 +189,7 @@ internal sealed class Scrubber(
         }
     }
 
-    public void OnMessage(OsdId from, PgMessage message)
+    public void OnMessage(PeerId from, PgMessage message)
     {
         switch (message)
         {
@@ -208,7 +209,7 @@ internal sealed class Scrubber(
         }
     }
 
-    private void SendScrubMap(OsdId primary, ScrubRequest request)
+    private void SendScrubMap(PeerId primary, ScrubRequest request)
     {
         _buildingSequence = request.Sequence;
         ScrubMapBuilder.Build(pg, request, entries =>
@@ -334,7 +335,7 @@ internal sealed class Scrubber(
     private void RequestScrubMaps(ScrubChunk chunk)
     {
         chunk.RequestedAtMs = pg.NowMs;
-        foreach (OsdId osd in pg.Replicas)
+        foreach (PeerId osd in pg.Replicas)
         {
             if (!chunk.Maps.ContainsKey(osd))
             {
@@ -346,7 +347,7 @@ internal sealed class Scrubber(
     private ScrubRequest CreateRequest(ScrubChunk chunk) =>
         new(chunk.Sequence, chunk.After, chunk.UpTo, IsDeep) { Pg = pg.Id, Epoch = pg.Map.Epoch, ClonesOnly = chunk.IsClonePass };
 
-    private void OnScrubMapReceived(ScrubChunk chunk, OsdId from, IReadOnlyList<ScrubEntry> entries)
+    private void OnScrubMapReceived(ScrubChunk chunk, PeerId from, IReadOnlyList<ScrubEntry> entries)
     {
         if (_chunk != chunk)
         {
@@ -362,7 +363,7 @@ internal sealed class Scrubber(
 
         if (chunk.IsClonePass)
         {
-            foreach ((OsdId osd, IReadOnlyList<ScrubEntry> found) in chunk.Maps)
+            foreach ((PeerId osd, IReadOnlyList<ScrubEntry> found) in chunk.Maps)
             {
                 _unreadableClones.UnionWith(found.Where(static e => e.ReadFailed).Select(e => (osd, e.Object)));
             }
@@ -377,7 +378,7 @@ internal sealed class Scrubber(
         bool wasWritten = chunk.IsPreempted || pg.Log.GetEntriesAfter(chunk.Head).Exists(e => e.ChangesObject && chunk.Contains(e.Object));
         if (!wasWritten)
         {
-            RecordInconsistencies(ScrubMapComparer.Compare(pg.Whoami, chunk.Maps, IsRemoved));
+            RecordInconsistencies(ScrubMapComparer.Compare(pg.Backend, chunk.Maps, IsRemoved));
         }
 
         _chunk = null;
@@ -423,7 +424,7 @@ internal sealed class Scrubber(
 
     private void AdjustErrorCounts(InconsistentObject item, int sign)
     {
-        foreach (OsdId osd in item.ErrorsByOsd.Keys)
+        foreach ((OsdId osd, _) in item.ErrorsByOsd.Keys)
         {
             (int errors, int deep) = _errorsByOsd.GetValueOrDefault(osd);
             _errorsByOsd[osd] = item.IsDeepOnly ? (errors, deep + sign) : (errors + sign, deep);
@@ -478,7 +479,7 @@ internal sealed class Scrubber(
 
     private void SendScrubErrors(ScrubFindings found)
     {
-        foreach (OsdId osd in pg.Replicas)
+        foreach (PeerId osd in pg.Replicas)
         {
             pg.Send(osd, new ScrubReport(found) { Pg = pg.Id, Epoch = pg.Map.Epoch });
         }

@@ -40,7 +40,9 @@ internal static class PgSplitter
             bool BelongsToChild(ObjectId id) => ObjectHash.StableMod(id.Hash, pgNum, mask) == child.Seed;
             PgCore core = CreateChild(parent, child, BelongsToChild, count, bytes);
             cores.Add(core);
-            parent.Durability.PersistToChild(BuildChildTransaction(parent, core), child, () =>
+            StoreTransaction childTransaction = BuildChildTransaction(parent, core);
+            parent.Backend.SplitOut(core.Backend, BelongsToChild, childTransaction, move);
+            parent.Durability.PersistToChild(childTransaction, child, () =>
             {
                 if (--unstored == 0)
                 {

@@ -68,15 +68,15 @@ internal sealed class StatsReporter(
         _lastCleanUnixMs = pg.IsClean ? pg.Now.UnixMs : _lastCleanUnixMs;
         return new PgStats
         {
-            Pg = pg.Id,
-            ReportedBy = pg.Whoami,
+            Pg = pg.Id.WithoutShard,
+            ReportedBy = pg.Whoami.Osd,
             ReportedEpoch = pg.Map.Epoch,
             ReportedSequence = ++_sequence,
             State = PgStateFormatter.Format(
                 pg, lease, coordinator, scrub, isActive && degraded > 0 || shortfall > 0 && isActive, shortfall > 0, scrubErrors),
-            Up = pg.Interval.Up,
-            Acting = pg.Interval.Acting,
-            ActingPrimary = pg.Interval.Primary,
+            Up = pg.Interval.UpOsds,
+            Acting = pg.Interval.ActingOsds,
+            ActingPrimary = pg.Interval.Primary.Osd,
             LastUpdate = pg.Log.Head,
             LogTail = pg.Log.Tail,
             LogSize = pg.Log.Count,
@@ -85,7 +85,7 @@ internal sealed class StatsReporter(
             SnapshotBytes = pg.Catalog.GetCloneBytes(pg.Id),
             Degraded = shortfall > 0 ? Math.Max(0, degraded - backfilled) : degraded,
             Misplaced = shortfall > 0 ? 0 : toBackfill,
-            Unfound = isActive && !pg.Missing.IsEmpty ? missingLocator.Unfound.Count() : 0,
+            Unfound = isActive && missingOnReplicas + pg.Missing.Count > 0 ? missingLocator.Unfound.Count() : 0,
             Created = pg.History.EpochCreated,
             LastEpochClean = pg.IsClean ? pg.StoredEpoch : pg.History.LastEpochClean,
             LastActiveUnixMs = _lastActiveUnixMs,
@@ -94,10 +94,10 @@ internal sealed class StatsReporter(
             LastDeepScrubUnixMs = pg.History.LastDeepScrubUnixMs,
             ScrubErrors = scrubErrors,
             ScrubErrorsByOsd = [.. scrub.ErrorsByOsd],
-            CompleteReplicas = isActive ? [.. pg.Interval.Acting.Where(HasAllObjects).Order()] : [],
+            CompleteReplicas = isActive ? [.. pg.Interval.Acting.Where(HasAllObjects).Select(static p => p.Osd).Order()] : [],
             TrimmedThrough = snapshotTrimmer.TrimmedThrough,
             WaitingOps = clients.WaitingCount,
-            BlockedBy = [.. pg.State.BlockedBy.Distinct().Order()],
+            BlockedBy = [.. pg.State.BlockedBy.Select(static p => p.Osd).Distinct().Order()],
             ReadOps = clients.Counters.ReadOps,
             WriteOps = clients.Counters.WriteOps,
             ReadBytes = clients.Counters.ReadBytes,
@@ -107,7 +107,7 @@ internal sealed class StatsReporter(
         };
     }
 
-    private bool HasAllObjects(OsdId osd) => osd == pg.Whoami
+    private bool HasAllObjects(PeerId osd) => osd == pg.Whoami
         ? pg.Missing.IsEmpty
         : pg.Peers.TryGet(osd, out Peer? peer) && peer is { Missing.IsEmpty: true, Info.IsIncomplete: false };
 }

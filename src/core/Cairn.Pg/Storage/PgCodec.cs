@@ -122,7 +122,7 @@ internal static class PgCodec
     public static void Write(ByteWriter writer, PgInfo info)
     {
         writer.WriteVarInt(info.Pg.Pool);
-        writer.WriteVarUInt(info.Pg.Seed);
+        writer.WriteVarUInt(info.Pg.ShardedSeed);
         Write(writer, info.LastUpdate);
         Write(writer, info.LastComplete);
         Write(writer, info.LogTail);
@@ -151,7 +151,7 @@ internal static class PgCodec
     public static PgId ReadPgId(ref ByteReader reader)
     {
         long pool = reader.ReadVarInt();
-        return new PgId(pool, reader.ReadVarUInt32());
+        return PgId.FromShardedSeed(pool, reader.ReadVarUInt32());
     }
 
     public static void Write(ByteWriter writer, PastIntervals past)

@@ -113,6 +113,11 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
         if (_scanEpoch == Epoch.None)
         {
             (_scanEpoch, _cursor, _isAtEnd, _hasSkipped, _scanStartedAtMs) = (newest, null, false, false, pg.NowMs);
+            if (writeReplicator.Unapplied.Any())
+            {
+                _awaited = pg.Log.Head; // The scan must see the objects and clones that earlier writes create.
+                return;
+            }
         }
 
         if (_isAtEnd)

@@ -9,9 +9,14 @@ namespace Cairn.Pg.Writes;
 /// <summary>A write that is not yet durable on every replica.</summary>
 /// <param name="message">The message that most replicas were sent.</param>
 /// <param name="others">The replicas that were sent a different message, and that message.</param>
-internal sealed class InFlightWrite(RepOp message, List<(OsdId Copy, RepOp Share)>? others, long submittedAtMs)
+internal sealed class InFlightWrite(RepOp message, List<(PeerId Copy, RepOp Share)>? others, long submittedAtMs)
 {
     public LogEntry Entry { get; } = message.Entry;
+
+    /// <summary>By how much the write changes the PG's object count.</summary>
+    public long ObjectDelta { get; set; }
+
+    public long ByteDelta { get; set; }
 
     /// <summary>When the write was submitted, on our monotonic clock.</summary>
     public long SubmittedAtMs { get; } = submittedAtMs;
@@ -29,9 +34,9 @@ internal sealed class InFlightWrite(RepOp message, List<(OsdId Copy, RepOp Share
     public Action? OnCommitted { get; set; }
 
     /// <summary>Returns the message that a replica was sent, for resending.</summary>
-    public RepOp GetRepOpForPeer(OsdId peer)
+    public RepOp GetRepOpForPeer(PeerId peer)
     {
-        foreach ((OsdId other, RepOp repOp) in others ?? [])
+        foreach ((PeerId other, RepOp repOp) in others ?? [])
         {
             if (other == peer)
             {

@@ -26,7 +26,7 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
     private int _fullnessRepeats;
     private long _reportedAtMs;
 
-    public void OnRepOp(OsdId from, RepOp message)
+    public void OnRepOp(PeerId from, RepOp message)
     {
         if (pg.State is not ReplicaActive || from != pg.Interval.Primary)
         {
@@ -55,9 +55,10 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
         Invariant.Require(!message.LogOnly || isDeferred,
             $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica");
         var transaction = new StoreTransaction();
-        if (entry.Kind != LogEntryKind.LostRevert)
+        pg.Backend.BeginWrite(transaction);
+        if (entry.Kind != LogEntryKind.LostRevert) // A revert refers to the primary's copy, which may differ from the local one.
         {
-            transaction.Append(message.Transaction); // A revert refers to the primary's copy, which may differ from the local one.
+            pg.Backend.AddWrite(transaction, entry, message.Transaction);
         }
 
         if (pg.LastBackfill.IsComplete)

@@ -2,7 +2,6 @@ using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
-using Cairn.Pg.Backends;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Log;
@@ -31,10 +30,11 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     private const long MaxLogBytesSent = ObjectLimits.MaxMessageHeaderBytes / 2;
 
     private readonly Queue<InFlightWrite> _inFlight = [];
-    private readonly HashSet<OsdId> _full = [];
+    private readonly HashSet<PeerId> _full = [];
     private Eversion _durableLocally;
     private Eversion _awaited;
     private long _resendAtMs;
+    private bool _isCommitPostponed;
 
     /// <summary>The version up to which every write is durable on every replica.</summary>
     public Eversion Committed { get; private set; }
@@ -47,10 +47,14 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
 
     public int InFlightCount => _inFlight.Count;
 
+    /// <summary>The writes in flight that the catalog does not show yet.</summary>
+    public IEnumerable<InFlightWrite> Unapplied =>
+        pg.Backend.PendingVersions is var pending ? _inFlight.Where(w => pending.Contains(w.Entry.Version)) : [];
+
     /// <summary>Whether any replica has reported that its store is full.</summary>
     public bool IsReplicaFull => _full.Count > 0;
 
-    public bool IsFull(OsdId replica) => _full.Contains(replica);
+    public bool IsFull(PeerId replica) => _full.Contains(replica);
 
     public Eversion NextVersion => new(pg.Interval.Since, pg.Log.Head.Version + 1);
 
@@ -63,6 +67,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
 
         _inFlight.Clear();
         _full.Clear();
+        _isCommitPostponed = false;
         _durableLocally = default;
         Committed = default;
     }
@@ -70,8 +75,10 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     /// <summary>Logs a change, sends it to the replicas and submits it locally.</summary>
     /// <param name="changes">The object's changes, without log and info.</param>
     /// <param name="localChanges">Changes for the primary only, which must be stored atomically with the entry.</param>
+    /// <param name="shards">The changes of each shard, if they differ. They replace <paramref name="changes"/>.</param>
     public InFlightWrite Submit(
-        LogEntry entry, StoreTransaction changes, long objectDelta, long byteDelta, StoreTransaction? localChanges = null)
+        LogEntry entry, StoreTransaction changes, long objectDelta, long byteDelta, StoreTransaction? localChanges = null,
+        StoreTransaction[]? shards = null)
     {
         Invariant.Require(pg.IsActive, $"pg {pg.Id} must be active before it accepts writes");
         Eversion previous = pg.Log.Head;
@@ -82,13 +89,16 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         Eversion? trimmedDup = TrimPgLog();
         pg.Log.Append(entry);
         observer.OnLogged(entry.Object);
-        InFlightWrite write = SendToReplicas(new RepOp(entry, previous, changes, LogOnly: false, pg.Log.Tail, pg.ObjectCount, pg.Bytes)
+        RepOp message = new(entry, previous, changes, LogOnly: false, pg.Log.Tail, pg.ObjectCount, pg.Bytes)
         {
             Pg = pg.Id,
             Epoch = pg.Map.Epoch,
-        });
+        };
+        InFlightWrite write = SendToReplicas(message, shards);
+        (write.ObjectDelta, write.ByteDelta) = (objectDelta, byteDelta);
 
-        var transaction = new StoreTransaction().Append(changes);
+        var transaction = new StoreTransaction();
+        pg.Backend.AddWrite(transaction, entry, shards?[pg.Id.Shard.Value] ?? changes);
         if (localChanges is not null)
         {
             transaction.Append(localChanges);
@@ -136,7 +146,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         AdvanceCommitted();
     }
 
-    public void OnReply(OsdId from, RepOpReply message)
+    public void OnReply(PeerId from, RepOpReply message)
     {
         if (!pg.IsPrimary || !pg.Replicas.Contains(from))
         {
@@ -178,13 +188,18 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     /// <summary>Resends the writes that a replica has not acknowledged in time, since either the write or the reply was lost.</summary>
     public void OnTick()
     {
+        if (_isCommitPostponed)
+        {
+            AdvanceCommitted();
+        }
+
         if (_inFlight.Count == 0 || pg.NowMs < _resendAtMs)
         {
             return;
         }
 
         _resendAtMs = pg.NowMs + pg.Options.ResendMs;
-        foreach (OsdId osd in pg.Replicas)
+        foreach (PeerId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
             foreach (InFlightWrite write in _inFlight)
@@ -200,13 +215,20 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     private void AdvanceCommitted()
     {
         Eversion all = _durableLocally;
-        foreach (OsdId osd in pg.Replicas)
+        foreach (PeerId osd in pg.Replicas)
         {
             Eversion committed = pg.Peers[osd].Committed;
             all = committed < all ? committed : all;
         }
 
         Invariant.Require(all <= pg.Log.Head, $"pg {pg.Id} must not commit writes that it has not logged");
+        _isCommitPostponed = !pg.Backend.TryCommit(all);
+        if (_isCommitPostponed)
+        {
+            LastWriteInput = pg.InputSerial;
+            return;
+        }
+
         Committed = all > Committed ? all : Committed;
         while (_inFlight.TryPeek(out InFlightWrite? write) && write.Entry.Version <= Committed)
         {
@@ -224,14 +246,14 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         observer.OnCommitsProcessed();
     }
 
-    private InFlightWrite SendToReplicas(RepOp write)
+    private InFlightWrite SendToReplicas(RepOp write, StoreTransaction[]? shards)
     {
         LogEntry entry = write.Entry;
-        List<(OsdId Copy, RepOp Share)>? others = null;
-        foreach (OsdId osd in pg.Replicas)
+        List<(PeerId Copy, RepOp Share)>? others = null;
+        foreach (PeerId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
-            RepOp repOp = ReplicatedBackend.GetRepOpForPeer(peer, write);
+            RepOp repOp = GetRepOpForPeer(peer, shards is null ? write : write with { Transaction = shards[osd.Shard.Value] });
             pg.Send(osd, repOp);
             if (repOp.Have is { } have)
             {
@@ -279,5 +301,23 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         excess = Math.Min(excess, MaxTrimBatches * options.LogTrimBatch);
         Eversion to = pg.Log.GetVersionAt(excess - 1);
         return pg.Log.TrimTo(to < Committed ? to : Committed > pg.Log.Tail ? Committed : pg.Log.Tail, pg.Options.DupsTracked);
+    }
+
+    /// <summary>
+    /// Returns the part of a write that a replica receives. A replica that does not have the object yet only logs the change. If backfill
+    /// has not reached the object, nothing else is needed. If the object is missing on the replica, the change is added to what it is
+    /// missing and is pushed during recovery.
+    /// </summary>
+    private static RepOp GetRepOpForPeer(Peer peer, RepOp write)
+    {
+        LogEntry entry = write.Entry;
+        if (!peer.LastBackfillStarted.Covers(entry.Object))
+        {
+            return write with { Transaction = new StoreTransaction(), LogOnly = true };
+        }
+
+        return entry.Kind == LogEntryKind.Modify && peer.Missing!.TryGet(entry.Object, out MissingItem item)
+            ? write with { Transaction = new StoreTransaction(), LogOnly = true, Have = item.Have }
+            : write;
     }
 }

@@ -67,7 +67,7 @@ internal static class DfReplyBuilder
             Objects = sum.Objects,
             Bytes = sum.Bytes,
             SnapshotBytes = sum.SnapshotBytes,
-            UsedBytes = sum.Bytes * (ulong)pool.Size,
+            UsedBytes = sum.Bytes * (ulong)pool.Size / (ulong)Math.Max(1, pool.DataShards),
             AvailableBytes = PoolCapacityEstimator.GetAvailableBytes(map, stats, pgs) ?? 0,
             Pgs = sum.Pgs,
             ReadOpsPerSecond = rates?.ReadOps.GetRate(nowMs) ?? 0,

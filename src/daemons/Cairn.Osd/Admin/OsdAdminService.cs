@@ -63,8 +63,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
         var pg = new PgId(request.Pool, request.Seed);
-        int unfound = await QueryShardAsync(
-            daemon.Shards.GetShard(pg), s => s.PlacementGroups.FirstOrDefault(g => g.Id == pg)?.Unfound.Count() ?? 0);
+        int unfound = await QueryPgAsync(pg, static g => g?.Unfound.Count() ?? 0);
         await PostCommandAsync(pg, new MarkUnfoundLost(request.Delete));
         return new MarkUnfoundLostReply { Objects = (uint)unfound };
     }
@@ -97,8 +96,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
         var pg = new PgId(request.Pool, request.Seed);
-        IReadOnlyList<InconsistentObject>? found = await QueryShardAsync(
-            daemon.Shards.GetShard(pg), s => s.PlacementGroups.FirstOrDefault(g => g.Id == pg && g.IsPrimary)?.Inconsistencies);
+        IReadOnlyList<InconsistentObject>? found = await QueryPgAsync(pg, static g => g is { IsPrimary: true } ? g.Inconsistencies : null);
         return found is null
             ? throw new RpcException(
                 new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary for pg {pg}"),
@@ -111,12 +109,9 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
         var pg = new PgId(request.Pool, request.Seed);
         PgStats? stats = daemon.Stats.Find(pg);
-        List<string>? unfound = await QueryShardAsync(
-            daemon.Shards.GetShard(pg),
-            s => s.PlacementGroups.FirstOrDefault(
-                g => g.Id == pg)?.Unfound.Take(MaxUnfoundListed).Select(static o => o.ToString()).ToList());
-        PeeringStatus? peering = await QueryShardAsync(
-            daemon.Shards.GetShard(pg), s => s.PlacementGroups.Where(g => g.Id == pg).Select(PeeringStatus.From).FirstOrDefault());
+        List<string>? unfound =
+            await QueryPgAsync(pg, static g => g?.Unfound.Take(MaxUnfoundListed).Select(static o => o.ToString()).ToList());
+        PeeringStatus? peering = await QueryPgAsync(pg, static g => g is null ? null : PeeringStatus.From(g));
         if (unfound is null || peering is null)
         {
             throw new RpcException(
@@ -217,12 +212,12 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         };
         if (found.AuthoritativeOsd is { } good)
         {
-            wire.AuthoritativeOsd = good.Value;
+            wire.AuthoritativeOsd = good.Osd.Value;
         }
 
         wire.Copies.AddRange(found.ErrorsByOsd.Select(static copy => new ListInconsistentReply.Types.Copy
         {
-            Osd = copy.Key.Value,
+            Osd = copy.Key.Osd.Value,
             Errors =
             {
                 Enum.GetValues<ScrubErrors>().Where(e => e != ScrubErrors.None && copy.Value.HasFlag(e))
@@ -247,10 +242,16 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
                 ErrorCode.PgUnavailable.ToTrailers());
         }
 
-        Shard shard = daemon.Shards.GetShard(pg);
+        if (command is MarkUnfoundLost { Delete: false } && pool.Type == PoolType.Erasure)
+        {
+            throw new RpcException(
+                new Status(StatusCode.InvalidArgument, $"pg {pg} is erasure-coded, so its unfound objects can be deleted but not reverted"),
+                ErrorCode.NotSupported.ToTrailers());
+        }
+
         // A scrub waits until the PG is clean, so it can be requested at any time. But an inactive PG may still find a replica, so it
         // cannot determine which objects to mark lost.
-        bool isReady = await QueryShardAsync(shard, s => s.PlacementGroups.Any(g => g.Id == pg && (g.IsActive || command is ScrubCommand)));
+        bool isReady = await QueryPgAsync(pg, g => g is not null && (g.IsActive || command is ScrubCommand));
         if (!isReady)
         {
             throw new RpcException(
@@ -258,8 +259,11 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
                 ErrorCode.PgUnavailable.ToTrailers());
         }
 
-        shard.Post(new PgInputWorkItem(pg, command));
+        daemon.Shards.GetShard(pg).Post(new PgInputWorkItem(pg, command));
     }
+
+    private Task<T> QueryPgAsync<T>(PgId pg, Func<PlacementGroup?, T> query) =>
+        QueryShardAsync(daemon.Shards.GetShard(pg), s => query(s.FindPg(pg)));
 
     private static Task<T> QueryShardAsync<T>(Shard shard, Func<Shard, T> query)
     {

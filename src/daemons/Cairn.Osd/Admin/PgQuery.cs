@@ -50,7 +50,8 @@ internal sealed record PgQuery
         LastEpochClean = view.Info.History.LastEpochClean.Value,
         PastIntervals = view.Past.Intervals.Select(PastIntervalInfo.From),
         Peers = view.Peers.Select(static p => new PeerSummary(
-            p.Osd.Value, $"{p.Info.LastUpdate}", $"{p.Info.LogTail}", p.Info.LastEpochStarted.Value, $"{p.Info.LastBackfill}", p.Missing)),
+            p.Osd.Osd.Value, $"{p.Info.LastUpdate}", $"{p.Info.LogTail}", p.Info.LastEpochStarted.Value, $"{p.Info.LastBackfill}",
+            p.Missing, p.Osd.Shard.IsValid ? p.Osd.Shard.Value : null)),
     };
 
     internal sealed record PastIntervalInfo(uint First, uint Last, IEnumerable<int> Acting, bool MaybeWentRw)
@@ -61,7 +62,8 @@ internal sealed record PgQuery
 
     /// <param name="Missing">The number of objects that the peer is missing, or null if it is not known yet.</param>
     internal sealed record PeerSummary(
-        int Osd, string LastUpdate, string LogTail, uint LastEpochStarted, string LastBackfill, int? Missing);
+        int Osd, string LastUpdate, string LogTail, uint LastEpochStarted, string LastBackfill, int? Missing,
+        [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Shard);
 }
 
 [JsonSerializable(typeof(PgQuery))]

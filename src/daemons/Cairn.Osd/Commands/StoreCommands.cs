@@ -247,7 +247,7 @@ internal static class StoreCommands
     }
 
     private static PgId ParsePg(string text) =>
-        PgId.TryParse(text, out PgId pg)
+        PgId.TryParseWithShard(text, out PgId pg)
             ? pg
             : throw new ConfigException(ErrorCode.InvalidArgument, $"invalid PG ID '{text}': expected POOL-ID.PG-NUMBER, such as 1.2f");
 }

@@ -75,7 +75,7 @@ internal sealed class EffectRunner(
                 services.Monitors.RequestUpThru(upThru.Epoch);
                 break;
             case RequestPgTemp temp:
-                services.Monitors.RequestPgTemp(pg, temp.Acting, host.Group.Map.Epoch);
+                services.Monitors.RequestPgTemp(pg.WithoutShard, temp.Acting, host.Group.Map.Epoch);
                 break;
             case PgsSplit split:
                 pgs.OnSplit(split);
@@ -89,7 +89,11 @@ internal sealed class EffectRunner(
                 break;
             case PgRemoved:
                 pgs.OnRemoved(host);
-                services.Stats.Remove(pg);
+                if (pgs.Find(pg.WithoutShard) is null) // Another shard on this OSD can be the primary.
+                {
+                    services.Stats.Remove(pg.WithoutShard);
+                }
+
                 break;
             case PgEvent pgEvent:
                 services.Logger.PgEvent(pgEvent);

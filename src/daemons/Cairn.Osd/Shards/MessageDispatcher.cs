@@ -50,7 +50,7 @@ internal sealed class MessageDispatcher(
         ReadOnlyMemory<byte>? data = read.Buffer?.Memory;
         RefCountedBuffer? buffer = read.Buffer is null ? null : buffers.Register(data!.Value, read.Buffer);
         shard.HandleInput(host, new DataRead(read.Read.Token, data, read.Error));
-        if (buffer is { IsSent: true } || read.Read.Purpose is ReadPurpose.Scrub or ReadPurpose.RecoveryParts)
+        if (buffer is { IsSent: true } || read.Read.Purpose is ReadPurpose.Scrub or ReadPurpose.RecoveryParts || read.Pg.Shard.IsValid)
         {
             // The buffer is now in a frame, or was needed only for a checksum or a copy. (An operation that both reads and writes is
             // different: its reply is sent when the write is durable.)
@@ -88,6 +88,10 @@ internal sealed class MessageDispatcher(
         if (host.LastToken != before && buffer is not null)
         {
             host.RetainUntilDurable(host.LastToken, buffer);
+        }
+        else if (message.Pg.Shard.IsValid && message is not (RepOp or Push))
+        {
+            buffers.Unregister(buffer); // The data of a shard read is always copied.
         }
         else
         {

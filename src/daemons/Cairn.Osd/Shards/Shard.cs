@@ -85,6 +85,9 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
 
     public IEnumerable<PlacementGroup> PlacementGroups => _pgs.All.Select(static h => h.Group);
 
+    /// <summary>Finds a PG by the ID that users know. Of several shards of an erasure-coded PG, the primary is preferred.</summary>
+    public PlacementGroup? FindPg(PgId pg) => _pgs.Find(pg)?.Group ?? PlacementGroups.FirstOrDefault(g => g.Id.WithoutShard == pg);
+
     /// <summary>The shard's statistics, updated every second. Other threads may read them.</summary>
     public ShardStats Stats { get; private set; } = new();
 

@@ -33,7 +33,7 @@ internal sealed class Collection(ulong id, PgId pg)
     public static Collection Decode(ulong id, ReadOnlySpan<byte> value)
     {
         var reader = new ByteReader(value);
-        var collection = new Collection(id, new PgId(reader.ReadVarInt(), reader.ReadVarUInt32()));
+        var collection = new Collection(id, PgId.FromShardedSeed(reader.ReadVarInt(), reader.ReadVarUInt32()));
         collection.CloneBytes = reader.ReadVarInt() is >= 0 and var bytes ? bytes : null;
         collection.Keyspaces.Decode(reader);
         return collection;
@@ -42,7 +42,7 @@ internal sealed class Collection(ulong id, PgId pg)
     public void Encode(ByteWriter writer)
     {
         writer.WriteVarInt(Pg.Pool);
-        writer.WriteVarUInt(Pg.Seed);
+        writer.WriteVarUInt(Pg.ShardedSeed);
         writer.WriteVarInt(CloneBytes ?? -1);
         Keyspaces.Encode(writer);
     }

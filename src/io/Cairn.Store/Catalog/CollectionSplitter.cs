@@ -19,7 +19,9 @@ internal sealed class CollectionSplitter(StoreCatalog catalog, IndexStore index)
         uint first = ObjectId.GetSortHash(child.Pg.Seed);
         KeyspaceRange moved = new(first, first | (uint)((1UL << BitOperations.LeadingZeroCount(mask)) - 1), Keyspace: 0);
         KeyspaceRange[] existing = child.Keyspaces.List(moved.First, moved.Last);
-        foreach ((ObjectId id, _) in new KeyspaceLister(catalog, index.ScanBlocking, child.Pg.Pool, existing).ListHeads(null, int.MaxValue))
+        KeyspaceLister lister = new(catalog, index.ScanBlocking, child.Pg.Pool, existing);
+        List<ObjectId> pending = lister.ListByNamespace(null, int.MaxValue, static id => !id.IsPending).FindAll(static id => id.IsPending);
+        foreach (ObjectId id in lister.ListHeads(null, int.MaxValue).Select(static o => o.Id).Concat(pending))
         {
             // An OSD splits into an empty child, unless it had received that PG before it split its own copy of the parent.
             if (catalog.Find(parent, id) is null)

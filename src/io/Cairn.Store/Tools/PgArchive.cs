@@ -32,7 +32,7 @@ internal static class PgArchive
         header.Write(Magic);
         var writer = new ByteWriter(header);
         writer.WriteVarInt(pg.Pool);
-        writer.WriteVarUInt(pg.Seed);
+        writer.WriteVarUInt(pg.ShardedSeed);
         header.GetSpan(32)[..(32 - header.WrittenCount)].Clear();
         header.Advance(32 - header.WrittenCount);
         await stream.WriteAsync(header.WrittenMemory, cancellationToken);
@@ -73,6 +73,7 @@ internal static class PgArchive
             after = page[^1].Id;
         }
 
+        await ExportPendingDataAsync(store, pg, output, cancellationToken);
         await output.WriteEndAsync(cancellationToken);
         return objects;
     }
@@ -140,8 +141,10 @@ internal static class PgArchive
         bool isValid = op switch
         {
             CreateCollection or SetMeta or SetLog => true,
+            WriteData { Object.IsPending: true } write => write.Object.Pool == pg.Pool,
             PerObjectStoreOp { Object: var id } when id.Pool != pg.Pool || id.Snapshot != ObjectId.Head => false,
-            CloneObject clone => clone.Target.Snapshot is > 0 and < ObjectId.Head && clone.Target.HeadId.Equals(clone.Object),
+            CloneObject clone => clone.Target.Snapshot is > 0 and < ObjectId.Head && !clone.Target.IsPending
+                && clone.Target.HeadId.Equals(clone.Object),
             TouchObject or ClearXattrs or ClearOmap or SetXattr or SetOmap or ZeroData or WriteData or TruncateData => true,
             _ => op is SetVersion or SetSnapshotInfo,
         };
@@ -160,7 +163,7 @@ internal static class PgArchive
         }
 
         var reader = new ByteReader(header[Magic.Length..]);
-        return new PgId(reader.ReadVarInt(), reader.ReadVarUInt32());
+        return PgId.FromShardedSeed(reader.ReadVarInt(), reader.ReadVarUInt32());
     }
 
     /// <summary>
@@ -239,5 +242,24 @@ internal static class PgArchive
         }
 
         await output.WriteAsync(transaction, cancellationToken);
+    }
+
+    /// <summary>The metadata of a shard refers to this data, which may belong to acknowledged writes.</summary>
+    private static async Task ExportPendingDataAsync(ObjectStore store, PgId pg, ArchiveFrameStream output, CancellationToken token)
+    {
+        for (ObjectId? after = null; store.ListByNamespace(pg, after, 64, static id => !id.IsPending) is [.., var last] page; after = last)
+        {
+            foreach (ObjectId id in page.Where(static id => id.IsPending))
+            {
+                foreach (StoredRange range in StoredRange.Merge(store.ListAllocatedRanges(pg, id, 0, ulong.MaxValue)))
+                {
+                    for (ulong at = range.Offset; at < range.End; at += 1 << 20)
+                    {
+                        using var data = await store.ReadAsync(pg, id, at, (int)Math.Min(1 << 20, range.End - at), token);
+                        await output.WriteAsync(new StoreTransaction().Add(new WriteData(id, at, data!.Memory)), token);
+                    }
+                }
+            }
+        }
     }
 }

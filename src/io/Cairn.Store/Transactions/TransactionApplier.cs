@@ -123,6 +123,9 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
                 PunchHole(onode, zero.Offset, zero.Offset + zero.Length);
                 onode.Size = zero.Length == 0 ? onode.Size : Math.Max(onode.Size, zero.Offset + zero.Length);
                 break;
+            case MoveData move:
+                Move(onode, move);
+                break;
             case TruncateData truncate:
                 if (truncate.Size < onode.Size)
                 {
@@ -203,6 +206,32 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
                 onode.Size = size;
             }
         }
+    }
+
+    private void Move(Onode onode, MoveData move)
+    {
+        ulong end = move.Offset + move.Length;
+        PunchHole(onode, move.Offset, end);
+        if (move.Length > 0 && catalog.Find(onode.Collection, move.Source) is { } source)
+        {
+            foreach (uint number in source.EnumerateChunks(
+                (uint)(move.Offset / ExtentLayout.ChunkBytes), (uint)((end - 1) / ExtentLayout.ChunkBytes)))
+            {
+                ulong start = (ulong)number * ExtentLayout.ChunkBytes;
+                (int from, int to) = ((int)(Math.Max(move.Offset, start) - start), (int)Math.Min(end - start, ExtentLayout.ChunkBytes));
+                foreach (ref readonly Extent extent in catalog.FindChunk(source, number)!.Extents)
+                {
+                    if (extent.Offset < to && extent.End > from)
+                    {
+                        PutExtent(onode, number, extent.Slice(Math.Max(extent.Offset, from), Math.Min(extent.End, to)));
+                    }
+                }
+            }
+
+            PunchHole(source, move.Offset, end);
+        }
+
+        onode.Size = move.Length == 0 ? onode.Size : Math.Max(onode.Size, end);
     }
 
     private Chunk PutExtent(Onode onode, uint chunk, in Extent extent)

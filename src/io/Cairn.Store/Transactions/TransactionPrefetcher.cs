@@ -107,6 +107,9 @@ internal static class TransactionPrefetcher
             case WriteData write:
                 PrefetchWrite(catalog, onode, write.Offset, (ulong)write.Data.Length);
                 break;
+            case MoveData move:
+                PrefetchWrite(catalog, onode, move.Offset, move.Length);
+                break;
             case ZeroData zero:
                 PrefetchWrite(catalog, onode, zero.Offset, zero.Length);
                 break;

@@ -51,7 +51,8 @@ internal static class TransactionValidator
                     (xattrSizes ??= [])[((PerObjectStoreOp)op).Object] = 0;
                     break;
                 case CloneObject clone:
-                    bool isValidClone = clone.Target.Snapshot is > 0 and < ObjectId.Head && clone.Target.HeadId.Equals(clone.Object);
+                    bool isValidClone = clone.Target.Snapshot is > 0 and < ObjectId.Head && !clone.Target.IsPending
+                        && clone.Target.HeadId.Equals(clone.Object);
                     Invariant.Require(isValidClone, $"{clone.Target} is not a valid clone of {clone.Object}");
                     break;
                 case RemoveCollection:
@@ -59,6 +60,11 @@ internal static class TransactionValidator
                     break;
                 case WriteData write:
                     ValidateRange(write.Object, write.Offset, (ulong)write.Data.Length);
+                    break;
+                case MoveData move:
+                    Invariant.Require(
+                        move.Source.Equals(move.Object.PendingId) && !move.Object.IsPending, $"cannot move data from {move.Source}");
+                    ValidateRange(move.Object, move.Offset, move.Length);
                     break;
                 case ZeroData zero:
                     ValidateRange(zero.Object, zero.Offset, zero.Length);
@@ -121,7 +127,9 @@ internal static class TransactionValidator
         if (op is PerObjectStoreOp { Object: var id })
         {
             Invariant.Require(id.Pool == pg.Pool, $"{id} does not belong to the pool of pg {pg}");
-            Invariant.Require(id.Snapshot == ObjectId.Head || op is RemoveObject, $"{id} is a snapshot clone and cannot be modified");
+            Invariant.Require(
+                id.Snapshot == ObjectId.Head || op is RemoveObject || (id.IsPending && op is WriteData),
+                $"{id} is a snapshot clone and cannot be modified");
             length = Math.Max(length, id.Namespace.Length + id.Name.Length);
         }
 

@@ -25,7 +25,7 @@ internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Trans
     {
         var writer = new ByteWriter(output);
         writer.WriteVarInt(pg.Pool);
-        writer.WriteVarUInt(pg.Seed);
+        writer.WriteVarUInt(pg.ShardedSeed);
         writer.WriteVarUInt((ulong)placements.Count);
         foreach (WriteDataLocation placement in placements)
         {
@@ -111,7 +111,7 @@ internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Trans
 
     private static (PgId Pg, (byte Kind, AllocatedExtent[] Pieces)[] Places) DecodeDataLocations(ref ByteReader reader)
     {
-        var pg = new PgId(reader.ReadVarInt(), reader.ReadVarUInt32());
+        var pg = PgId.FromShardedSeed(reader.ReadVarInt(), reader.ReadVarUInt32());
         var locations = new (byte Kind, AllocatedExtent[] Pieces)[reader.ReadCount(MaxWrites)];
         for (int i = 0; i < locations.Length; i++)
         {

@@ -46,7 +46,7 @@ public sealed class PgMessageFrame(
     {
         int mark = header.BeginMessage(HeaderField.PgMessage);
         header.WriteVarint(1, (ulong)Pg.Pool);
-        header.WriteVarint(2, Pg.Seed);
+        header.WriteVarint(2, Pg.ShardedSeed);
         header.WriteVarint(3, (ulong)From.Value);
         header.WriteVarint(4, Epoch.Value);
         header.WriteVarint(5, (ulong)Body.Length);

@@ -97,7 +97,7 @@ internal static class FrameDecoder
 
         int dataLength = payload.Length - (int)n.Fifth;
         return new PgMessageFrame(
-            new PgId((long)n.First, (uint)n.Second),
+            PgId.FromShardedSeed((long)n.First, (uint)n.Second),
             new OsdId((int)n.Third),
             new Epoch((uint)n.Fourth),
             payload[dataLength..],

@@ -1,0 +1,138 @@
+namespace Cairn.Erasure;
+
+/// <summary>New content for a range of an object or of a shard.</summary>
+/// <param name="Bytes">As long as the range, or empty for zeroes that need no space.</param>
+public readonly record struct RangeWrite(ByteRange Range, ReadOnlyMemory<byte> Bytes);
+
+/// <summary>A range of one shard.</summary>
+public readonly record struct ShardRange(int Shard, ByteRange Range);
+
+/// <summary>
+/// Turns changes to an object into changes to its shards. Only the bytes that change are written, and the parity at the same offsets. To
+/// compute that parity, it reads either the rest of the stripes, or the old data and the old parity, whichever costs less.
+/// </summary>
+public sealed class WritePlan
+{
+    /// <summary>A read costs about as much as transferring this many more bytes.</summary>
+    private const int ReadCostBytes = 32 << 10;
+
+    private readonly ReedSolomon _code;
+    private readonly ShardLayout _layout;
+    private readonly IReadOnlyList<RangeWrite> _writes;
+    private readonly ulong _oldSize;
+
+    /// <summary>For each data shard, the ranges that change, and those of them that get data.</summary>
+    private readonly (List<ByteRange> Changed, List<ByteRange> Written)[] _shards;
+
+    /// <summary>The ranges in which parity is computed, and those in which it becomes zero.</summary>
+    private readonly List<ByteRange> _encoded, _zeroed;
+
+    private readonly bool _updatesParity;
+
+    /// <param name="oldSize">The object's size before the changes. It reads as zeroes beyond that.</param>
+    /// <param name="writes">The changes, in order. They may overlap. A truncation is a write of zeroes up to the old size.</param>
+    /// <param name="isAvailable">Whether a shard can be read without decoding it.</param>
+    public WritePlan(ReedSolomon code, ShardLayout layout, ulong oldSize, IReadOnlyList<RangeWrite> writes, Func<int, bool> isAvailable)
+    {
+        (_code, _layout, _oldSize, _writes) = (code, layout, oldSize, writes);
+        _shards = [.. Enumerable.Range(0, code.DataShards).Select(FindChanges)];
+        List<ByteRange> changed = ByteRange.Merge(_shards.SelectMany(static s => s.Changed));
+        List<ShardRange> rest = [.. changed.SelectMany(range => Enumerable.Range(0, code.DataShards).SelectMany(
+            shard => Clip(shard, range).Except(_shards[shard].Changed).Select(kept => new ShardRange(shard, kept))))];
+        _encoded = ByteRange.Merge(_shards.SelectMany(static s => s.Written).Concat(rest.Select(static r => r.Range)));
+        _zeroed = [.. changed.SelectMany(range => range.Except(_encoded))];
+
+        List<ShardRange> old = rest.Count == 0 ? [] : [.. _encoded.SelectMany(range => GetChangedShards(range)
+            .Concat(Enumerable.Range(code.DataShards, code.ParityShards)).Select(shard => new ShardRange(shard, Clip(shard, range))))
+            .Where(static r => !r.Range.IsEmpty)];
+        long GetCost(List<ShardRange> reads) =>
+            reads.Sum(r => (long)(ReadCostBytes + r.Range.Length) * (isAvailable(r.Shard) ? 1 : code.DataShards));
+        _updatesParity = GetCost(old) < GetCost(rest);
+        Reads = _updatesParity ? old : rest;
+    }
+
+    /// <summary>The old content that <see cref="Encode"/> needs. Whole stripes and new objects need none.</summary>
+    public IReadOnlyList<ShardRange> Reads { get; }
+
+    /// <param name="old">The content of each of <see cref="Reads"/>.</param>
+    /// <returns>For each of the k + m shards, its changes, which do not overlap.</returns>
+    public List<RangeWrite>[] Encode(IReadOnlyList<ReadOnlyMemory<byte>> old)
+    {
+        List<RangeWrite>[] result = [.. Enumerable.Range(0, _code.Shards).Select(shard => new List<RangeWrite>(
+            (shard < _code.DataShards ? _shards[shard].Changed.SelectMany(r => r.Except(_shards[shard].Written)) : _zeroed)
+            .Select(static range => new RangeWrite(range, default))))];
+        foreach (ByteRange range in _encoded)
+        {
+            int[] shards = [.. _updatesParity ? GetChangedShards(range) : Enumerable.Range(0, _code.DataShards)];
+            int[] parityShards = [.. Enumerable.Range(_code.DataShards, _code.ParityShards)];
+            ReadOnlyMemory<byte> LoadOld(int shard) => Load(shard, range, old);
+            ReadOnlyMemory<byte>[] data = [.. shards.Select(shard => ApplyWrites(shard, range, Load(shard, range, old)))];
+            Memory<byte>[] parity = [.. parityShards.Select(_ => GC.AllocateUninitializedArray<byte>(range.Length).AsMemory())];
+            (_updatesParity ? _code.GetParityUpdater(shards) : _code.Encoder).Apply(
+                _updatesParity ? [.. shards.Select(LoadOld), .. data, .. parityShards.Select(LoadOld)] : data, parity);
+            foreach ((int shard, ReadOnlyMemory<byte> bytes) in shards.Zip(data))
+            {
+                result[shard].AddRange(_shards[shard].Written.Select(range.Intersect).Where(static part => !part.IsEmpty)
+                    .Select(part => new RangeWrite(part, bytes.Slice((int)(part.From - range.From), part.Length))));
+            }
+
+            Array.ForEach(parityShards, shard => result[shard].Add(new RangeWrite(range, parity[shard - _code.DataShards])));
+        }
+
+        return result;
+    }
+
+    private (List<ByteRange> Changed, List<ByteRange> Written) FindChanges(int shard)
+    {
+        List<ByteRange> written = [];
+        foreach (RangeWrite write in _writes)
+        {
+            ByteRange range = _layout.ToShard(shard, write.Range);
+            written = range.IsEmpty ? written
+                : write.Bytes.IsEmpty ? [.. written.SelectMany(r => r.Except([range]))]
+                : ByteRange.Merge(written.Append(range));
+        }
+
+        return (ByteRange.Merge(_writes.Select(w => Clip(shard, _layout.ToShard(shard, w.Range))).Concat(written)), written);
+    }
+
+    /// <summary>Returns the part of a range in which a shard had data.</summary>
+    private ByteRange Clip(int shard, ByteRange range) => range.Intersect(new ByteRange(0, _layout.GetShardBytes(shard, _oldSize)));
+
+    private IEnumerable<int> GetChangedShards(ByteRange range) =>
+        Enumerable.Range(0, _code.DataShards).Where(shard => _shards[shard].Changed.Exists(r => !r.Intersect(range).IsEmpty));
+
+    /// <summary>Returns a new buffer with what has been read of a range, and zeroes elsewhere.</summary>
+    private byte[] Load(int shard, ByteRange range, IReadOnlyList<ReadOnlyMemory<byte>> old)
+    {
+        byte[] bytes = new byte[range.Length];
+        for (int i = 0; i < Reads.Count; i++)
+        {
+            if (Reads[i].Shard == shard && !Reads[i].Range.Intersect(range).IsEmpty)
+            {
+                old[i].CopyTo(bytes.AsMemory((int)(Reads[i].Range.From - range.From)));
+            }
+        }
+
+        return bytes;
+    }
+
+    private ReadOnlyMemory<byte> ApplyWrites(int shard, ByteRange range, byte[] bytes)
+    {
+        foreach (RangeWrite write in _writes)
+        {
+            ByteRange part = _layout.ToShard(shard, write.Range).Intersect(range);
+            Span<byte> target = part.IsEmpty ? [] : bytes.AsSpan((int)(part.From - range.From), part.Length);
+            if (write.Bytes.IsEmpty)
+            {
+                target.Clear();
+            }
+            else
+            {
+                _layout.CopyToShard(shard, part.From, target, write.Range.From, write.Bytes.Span);
+            }
+        }
+
+        return bytes;
+    }
+}

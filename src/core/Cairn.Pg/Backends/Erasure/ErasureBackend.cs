@@ -1,0 +1,363 @@
+using System.Collections.Immutable;
+using System.Runtime.InteropServices;
+using Cairn.Erasure;
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+using Cairn.Objects.Transactions;
+using Cairn.Pg.Effects;
+using Cairn.Pg.Info;
+using Cairn.Pg.Locking;
+using Cairn.Pg.Log;
+using Cairn.Pg.Messages;
+using Cairn.Pg.Missing;
+using Cairn.Pg.Ops;
+using Cairn.Pg.Peering;
+using Cairn.Pg.Recovery;
+using Cairn.Pg.Scrub;
+
+namespace Cairn.Pg.Backends.Erasure;
+
+/// <summary>The backend of an erasure-coded pool. The README in this directory describes the design.</summary>
+internal sealed class ErasureBackend : PoolBackend
+{
+    private readonly PgCore _pg;
+    private readonly PendingWrites _pending;
+    private readonly ShardServer _server;
+    private readonly ShardPushBuilder _pushes;
+    private readonly SortedDictionary<ulong, ShardGather> _gathers = [];
+
+    /// <summary>The messages that wait for the next input, in which the writes that have just been applied are visible.</summary>
+    private readonly List<(PeerId From, PgMessage Message)> _deferred = [];
+
+    /// <summary>The version up to which all shards of this interval have the log. It is null until they have all been activated.</summary>
+    private Eversion? _committed;
+    private ulong _appliedInInput;
+    private ulong _sequence;
+    private long _polledAtMs;
+    private bool _isRoutingDeferred;
+    private ShardedOp? _executing;
+
+    public ErasureBackend(PgCore pg, bool isStored)
+    {
+        _pg = pg;
+        (_pending, _server, _pushes, Locator) = (new(pg, isStored), new(pg), new(this, pg), new(pg));
+        Catalog = new ShardCatalog(pg.Environment.Catalog);
+        ClientCatalog = new ShardCatalog(pg.Environment.Catalog, query => _executing!.ListExtents(query));
+    }
+
+    public override int DataShards => _pg.Pool.DataShards;
+
+    public ReedSolomon Code => field ??= new ReedSolomon(DataShards, _pg.Pool.Size - DataShards);
+
+    public ShardLayout Layout => new(DataShards, _pg.Pool.StripeUnitBytes);
+
+    public ShardLocator Locator { get; }
+
+    public override IObjectCatalog Catalog { get; }
+
+    public override IObjectCatalog ClientCatalog { get; }
+
+    public override IReadOnlyCollection<Eversion> PendingVersions => _pending.Versions;
+
+    /// <remarks>
+    /// Below min_size, applying the last writes can leave too few shards of either version if another one fails. Recovery needs it, though.
+    /// </remarks>
+    public override bool IsActivationBinding =>
+        _pg.HasMinSize || !_pg.BackfillTargets.IsEmpty || Locator.Missing.Any();
+
+    public override IEnumerable<MissingItem> Unfound =>
+        Locator.Missing.Where(m => Locator.FindRecoverySources(m.Object, m.Need).Count == 0);
+
+    public override ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies) =>
+        ShardChoice.Calculate(copies, _pg.Whoami, _pg.Interval, _pg.Pool);
+
+    /// <summary>An object is written again only after its previous write has been committed.</summary>
+    public override void OnLogMerged(StoreTransaction transaction, LogMergeResult result)
+    {
+        bool IsKept(Eversion version) =>
+            (version <= result.CommonVersion && _pg.Log.Contains(version)) || result.Restored.Contains(version);
+        foreach (LogEntry entry in result.Added.Where(static e => e.ChangesObject))
+        {
+            _pending.Commit(transaction, entry.Object, version => version < entry.Version && IsKept(version));
+        }
+    }
+
+    public override void SplitOut(
+        PoolBackend child, Func<ObjectId, bool> belongsToChild, StoreTransaction childTransaction, StoreTransaction parentTransaction) =>
+        _pending.SplitOut(((ErasureBackend)child)._pending, belongsToChild, childTransaction, parentTransaction);
+
+    public override void EndInterval()
+    {
+        _committed = null;
+        _gathers.Clear();
+        _deferred.Clear();
+        _server.EndInterval();
+        Locator.EndInterval();
+    }
+
+    public override void OnTick()
+    {
+        if (_deferred is [var (from, message), ..])
+        {
+            _deferred.RemoveAt(0);
+            _isRoutingDeferred = true;
+            _pg.Router.OnMessage(from, message, canAct: true);
+            _isRoutingDeferred = false;
+            if (_deferred.Count > 0)
+            {
+                _pg.WakeAt(_pg.NowMs);
+            }
+        }
+        else if (_pg.State is ReplicaActive && _pending.OldestStoredAtMs is { } storedAtMs
+            && _pg.NowMs - Math.Max(_polledAtMs, storedAtMs) >= _pg.Options.ResendMs)
+        {
+            _polledAtMs = _pg.NowMs;
+            _pg.Send(_pg.Interval.Primary, new CommitPoll { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
+        }
+
+        _gathers.Values.Distinct().ToList().ForEach(static gather => (gather.IsDone ? null : gather)?.OnTick());
+    }
+
+    public override PgMessage Address(PeerId to, PgMessage message) => message with
+    {
+        Pg = _pg.Id with { Shard = to.Shard }, FromShard = _pg.Id.Shard, CommittedThrough = _pg.IsActive ? _committed : null,
+    };
+
+    public override bool TryIntercept(PeerId from, PgMessage message)
+    {
+        bool isFromPrimary = from == _pg.Interval.Primary;
+        if (isFromPrimary && ((_deferred.Count > 0 && !_isRoutingDeferred) || ApplyWritesBefore(message)))
+        {
+            _deferred.Insert(_isRoutingDeferred ? 0 : _deferred.Count, (from, CopyBorrowedData(message)));
+            _pg.WakeAt(_pg.NowMs);
+            return true;
+        }
+
+        switch (message)
+        {
+            case ShardRead request when isFromPrimary:
+                _server.Serve(request, reply => _pg.Send(from, reply));
+                break;
+            case ShardReadReply reply:
+                _gathers.GetValueOrDefault(reply.Sequence)?.OnReply(reply);
+                break;
+            case CommitPoll when _pg.IsActive:
+                _pg.Send(from, message with { Epoch = _pg.Map.Epoch });
+                break;
+            default:
+                return message is ShardRead or CommitPoll;
+        }
+
+        return true;
+    }
+
+    /// <remarks>An omap is stored whole on every shard. That is affordable for the monitors' backup of the pool's volume catalog.</remarks>
+    public override string? GetUnsupportedReason(WaitingOp op) =>
+        op.Op.Steps.Any(static s => s is OmapSetOp or OmapRemoveKeysOp or OmapClearOp or OmapGetKeysOp or OmapGetRangeOp or OmapCompareOp)
+        && !op.Client.IsMonitor
+            ? $"pool '{_pg.Pool.Name}' is erasure-coded and does not support omap; use xattrs, or an object in a replicated pool"
+            : null;
+
+    public override bool IsReadable(ObjectId id) => !Locator.IsMissingAnywhere(id) || !_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat)
+        || Locator.FindRecoverySources(id, stat.Version).Count > 0;
+
+    public override bool CanWriteDegraded(ObjectId id) => !Locator.IsMissingAnywhere(id);
+
+    public override void BeginExecution(WaitingOp op, ObjectId id)
+    {
+        ObjectStat? head = _pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) ? stat : null;
+        op.BackendState = _executing = op.BackendState is ShardedOp earlier && earlier.Head == head ? earlier
+            : new ShardedOp(this, id, head);
+        _executing.BeginExecution();
+    }
+
+    public override bool NeedsGather(WaitingOp op, OpOutcome outcome, StoreTransaction changes) =>
+        ((ShardedOp)op.BackendState!).NeedsGather(outcome.NeedsData ? null : changes);
+
+    public override void Gather(WaitingOp op, Action<string?> callback) => ((ShardedOp)op.BackendState!).Gather(callback);
+
+    public override void Read(ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
+    {
+        ByteRange[] wanted = [.. extents.Select(static e => new ByteRange(e.Offset, e.Offset + e.Length))];
+        ShardRange[] ranges =
+        [
+            .. from shard in Enumerable.Range(0, DataShards)
+               from range in ByteRange.Merge(wanted.Select(r => Layout.ToShard(shard, r)))
+               select new ShardRange(shard, range),
+        ];
+        ReadOnlyMemory<byte> Assemble(ByteRange extent, ReadOnlyMemory<byte>[] data)
+        {
+            byte[] bytes = GC.AllocateUninitializedArray<byte>(extent.Length);
+            foreach (((int shard, ByteRange range), ReadOnlyMemory<byte> read) in ranges.Zip(data))
+            {
+                if (Layout.ToShard(shard, extent).Intersect(range) is { IsEmpty: false } part)
+                {
+                    Layout.CopyToObject(shard, part.From, read.Span.Slice((int)(part.From - range.From), part.Length), extent.From, bytes);
+                }
+            }
+
+            return bytes;
+        }
+
+        _pg.Catalog.TryStat(_pg.Id, state.HeadId, out ObjectStat head);
+        StartGather(
+            new GatherRequest(state, head.Version, ranges, []),
+            result => callback(result.Error, result.Error is null ? Array.ConvertAll(wanted, r => Assemble(r, result.Data)) : []));
+    }
+
+    public override StoreTransaction[]? Encode(WaitingOp op, StoreTransaction changes) =>
+        changes.IsEmpty ? null : ((ShardedOp)op.BackendState!).Encode(changes);
+
+    /// <remarks>Giving up an unfound object destroys nothing that could be read.</remarks>
+    public override void AddWrite(StoreTransaction transaction, LogEntry entry, StoreTransaction changes)
+    {
+        if (changes.IsEmpty || entry.Kind == LogEntryKind.LostDelete)
+        {
+            transaction.Append(changes);
+        }
+        else
+        {
+            _pending.Add(transaction, entry, changes);
+        }
+    }
+
+    public override void BeginWrite(StoreTransaction transaction) => _ = _committed is { } version && _pending.Commit(transaction, version);
+
+    public override bool TryCommit(Eversion version)
+    {
+        StoreTransaction transaction = new();
+        _committed = _committed > version ? _committed : version;
+        if (_pending.Commit(transaction, _committed.Value))
+        {
+            _appliedInInput = _pg.InputSerial;
+            _pg.Durability.Persist(transaction, null);
+            _pg.WakeAt(_pg.NowMs);
+        }
+
+        return _appliedInInput != _pg.InputSerial;
+    }
+
+    public override PeerId? FindSource(ObjectId id, Eversion need, bool mayGuess) =>
+        Locator.FindRecoverySources(id, need).Where(copy => copy != _pg.Whoami).Cast<PeerId?>().FirstOrDefault();
+
+    public override void BuildPush(
+        ObjectId id, Eversion version, DeltaBase since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback) =>
+        callback(_pushes.Outline(id, version, since.Version, from), $"version {version} of {id} is not on {_pg.Whoami}");
+
+    public override void CompletePush(Push push, PeerId target, Action<Push?, string> callback) =>
+        _pushes.Fill(push, target.Shard.Value, callback);
+
+    public override void OnPushReceived(ObjectId id) => _server.OnOverwrite(id);
+
+    public override ulong GetStoredBytes(ulong size) => Layout.GetShardBytes(0, size);
+
+    public ulong GetStoredBytes(ObjectId state, int shard) =>
+        _pg.Catalog.TryStat(_pg.Id, state, out ObjectStat stat) ? Layout.GetShardBytes(shard, stat.Size) : 0;
+
+    public override ScrubEntry AddToDigest(ScrubEntry entry, ScrubRequest request, ulong offset, ReadOnlyMemory<byte> data)
+    {
+        ulong bytes = Math.Min(ShardSignature.Bytes, GetStoredBytes(entry.Size));
+        entry = entry.Signature.IsEmpty ? entry with { Signature = new byte[bytes] } : entry;
+        ShardSignature.Add(
+            MemoryMarshal.AsMemory(entry.Signature), ((ulong)_pg.Interval.Since.Value << 32) + request.Sequence, offset, data);
+        return entry;
+    }
+
+    /// <summary>With two parity shards or more, a single shard that does not fit is the only one without which the others do.</summary>
+    public override InconsistentObject? FindInconsistency(ObjectId id, SortedDictionary<PeerId, ScrubEntry> copies, IEnumerable<PeerId> all)
+    {
+        InconsistentObject? found = ScrubMapComparer.CompareCopies(
+            id, _pg.Whoami, new(copies.ToDictionary(static c => c.Key, static c => c.Value with { Signature = default })), all);
+        ImmutableSortedDictionary<PeerId, ScrubErrors> errors = found?.ErrorsByOsd ?? ImmutableSortedDictionary<PeerId, ScrubErrors>.Empty;
+        List<PeerId> good = [.. copies.Keys.Where(copy => !errors.ContainsKey(copy))];
+        bool Fit(IEnumerable<PeerId> some) =>
+            ShardSignature.AreConsistent(Code, [.. some.Select(copy => (copy.Shard.Value, copies[copy].Signature))]);
+        if (!Fit(good))
+        {
+            List<PeerId> suspects = good.FindAll(suspect => Fit(good.Where(copy => copy != suspect)));
+            suspects = suspects.Count == 1 ? suspects : good;
+            errors = errors.AddRange(suspects.Select(static copy => KeyValuePair.Create(copy, ScrubErrors.DataMismatch)));
+            good = [.. good.Except(suspects)];
+        }
+
+        return errors.IsEmpty ? null
+            : new InconsistentObject(
+                id, Locator.HasEnoughShards(good) ? good[0] : (PeerId?)null, found?.Version ?? copies.First().Value.Version, errors);
+    }
+
+    public ulong NextSequence() => ++_sequence;
+
+    public void StartGather(GatherRequest request, Action<GatherResult> callback)
+    {
+        ObjectId id = request.State.HeadId;
+        List<PeerId> copies = request.IsRecovery ? Locator.FindRecoverySources(id, request.Version)
+            : Locator.FindCopies(id, request.Version);
+        ShardGather gather = new(this, _pg, request, copies, callback);
+        _gathers.Add(NextSequence(), gather); // If it has too few copies, it fails on the next tick.
+        gather.Start();
+    }
+
+    public void SendRead(PeerId copy, ShardRead request, ShardGather gather)
+    {
+        _gathers[request.Sequence] = gather;
+        if (copy == _pg.Whoami)
+        {
+            _server.Serve(request, gather.OnReply);
+        }
+        else
+        {
+            _pg.Send(copy, request);
+        }
+    }
+
+    public void OnGathered(GatherRequest request, List<(PeerId Copy, string Error)> failures, bool isComplete)
+    {
+        _gathers.Where(static g => g.Value.IsDone).ToList().ForEach(g => _gathers.Remove(g.Key));
+        foreach ((PeerId copy, string error) in failures)
+        {
+            _pg.LogEvent(
+                _pg.Interval.Acting.Contains(copy) ? PgEventLevel.Error : PgEventLevel.Debug, $"cannot read {request.State}: {error}");
+            (isComplete ? (Action<PeerId, ObjectId, Eversion>)Locator.Repair : Locator.RecordUnusable)(
+                copy, request.State.HeadId, request.Version);
+        }
+    }
+
+    private static PgMessage CopyBorrowedData(PgMessage message) => message switch
+    {
+        Push push => push with { Data = [.. push.Data.Select(static part => part with { Bytes = part.Bytes.ToArray() })] },
+        RepOp write => write with
+        {
+            Transaction = write.Transaction.Ops.Aggregate(
+                new StoreTransaction(), static (copy, op) => copy.Add(op is WriteData w ? w with { Data = w.Data.ToArray() } : op)),
+        },
+        _ => message,
+    };
+
+    /// <summary>
+    /// Applies the writes that a message from the primary shows to be committed. A write does that in its own transaction.
+    /// </summary>
+    /// <returns>Whether there were any.</returns>
+    private bool ApplyWritesBefore(PgMessage message)
+    {
+        if (_pg.State is ReplicaActive && message.CommittedThrough is { } committed && !(committed < _committed))
+        {
+            _committed = committed;
+        }
+
+        // A stray learns that a write is committed only from a request for that version.
+        StoreTransaction transaction = new();
+        bool hasApplied = message switch
+        {
+            RepOp or LeaseRequest => false,
+            ShardRead read when _pg.State is not ReplicaActive => _pending.Commit(transaction, read.State.HeadId, v => v == read.Version),
+            Pull pull when _pg.State is not ReplicaActive => _pending.Commit(transaction, pull.Object, v => v == pull.Version),
+            _ => _committed is { } version && _pending.Commit(transaction, version),
+        };
+        if (hasApplied)
+        {
+            _pg.Durability.Persist(transaction, null);
+        }
+
+        return hasApplied;
+    }
+}

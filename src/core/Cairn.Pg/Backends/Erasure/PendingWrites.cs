@@ -1,0 +1,134 @@
+using System.Buffers;
+using System.Globalization;
+using Cairn.Objects;
+using Cairn.Objects.Binary;
+using Cairn.Objects.Transactions;
+using Cairn.Pg.Log;
+using Cairn.Pg.Storage;
+
+namespace Cairn.Pg.Backends.Erasure;
+
+/// <summary>
+/// The writes that a shard has stored but not applied. If an overwrite replaced the old data at once, a crash could leave fewer than k
+/// shards of both the old and the new version, which is the write hole. A shard therefore applies a write only when the primary reports
+/// that all shards have it. Until then, undoing the write means discarding it.
+/// </summary>
+/// <remarks>
+/// A write is stored in the PG's metadata. Large data goes to a hidden object instead, from which the store moves it without copying. An
+/// object has at most one pending write. A write that peering removes from the log is kept until that peering has completed, because
+/// another one may bring it back.
+/// </remarks>
+internal sealed class PendingWrites
+{
+    private const string KeyPrefix = "pending.";
+
+    private readonly PgContext _pg;
+
+    /// <summary>In version order.</summary>
+    private readonly List<Write> _writes = [];
+
+    public PendingWrites(PgContext pg, bool isStored)
+    {
+        _pg = pg;
+        foreach ((_, byte[] value) in isStored ? pg.Environment.Catalog.ListMeta(pg.Id, KeyPrefix, "pending/") : [])
+        {
+            ByteReader reader = new(value);
+            (Eversion version, ObjectId id) = (PgCodec.ReadEversion(ref reader), PgCodec.ReadObjectId(ref reader));
+            ReadOnlySpan<byte> header = reader.ReadBytes();
+            _writes.Add(new Write(version, id, StoreTransactionCodec.Decode(header, value.AsMemory(^reader.Remaining)), 0));
+        }
+    }
+
+    public IReadOnlyCollection<Eversion> Versions => _writes.ConvertAll(static w => w.Version);
+
+    /// <summary>When the oldest write was stored, or null if there is none.</summary>
+    public long? OldestStoredAtMs => _writes.Count > 0 ? _writes[0].StoredAtMs : null;
+
+    public void Add(StoreTransaction transaction, LogEntry entry, StoreTransaction changes)
+    {
+        (StoreTransaction deferred, ObjectId holder) = (new(), entry.Object.PendingId);
+        bool isSeparate = changes.DataBytes >= _pg.Options.MinPendingObjectBytes;
+        foreach (StoreOp op in changes)
+        {
+            if (op is WriteData write && isSeparate)
+            {
+                transaction.Add(write with { Object = holder });
+                deferred.Add(new MoveData(write.Object, holder, write.Offset, (ulong)write.Data.Length));
+            }
+            else
+            {
+                deferred.Add(op is WriteData borrowed ? borrowed with { Data = borrowed.Data.ToArray() } : op);
+            }
+        }
+
+        _writes.Add(new Write(entry.Version, entry.Object, isSeparate ? deferred.Add(new RemoveObject(holder)) : deferred, _pg.NowMs));
+        transaction.Add(Encode(_writes[^1]));
+    }
+
+    /// <summary>Applies the writes up to a committed version, and discards those that are no longer in the log.</summary>
+    /// <returns>Whether there were any.</returns>
+    public bool Commit(StoreTransaction transaction, Eversion committed)
+    {
+        int count = 0;
+        for (; count < _writes.Count; count++)
+        {
+            Write write = _writes[count];
+            bool isWanted = _pg.Log.Contains(write.Version) && !_pg.Missing.Contains(write.Object);
+            if (isWanted && write.Version > committed)
+            {
+                break;
+            }
+
+            Finish(transaction, write, isWanted);
+        }
+
+        _writes.RemoveRange(0, count);
+        return count > 0;
+    }
+
+    /// <summary>Applies an object's write if it is known to be committed.</summary>
+    /// <returns>Whether there was such a write.</returns>
+    public bool Commit(StoreTransaction transaction, ObjectId id, Func<Eversion, bool> isCommitted)
+    {
+        if (_writes.Find(w => w.Object.Equals(id)) is not { } write || !isCommitted(write.Version))
+        {
+            return false;
+        }
+
+        Finish(transaction, write, isApplied: true);
+        return _writes.Remove(write);
+    }
+
+    /// <summary>The hidden objects have the hashes of their objects, so the store's split moves them along.</summary>
+    public void SplitOut(
+        PendingWrites child, Func<ObjectId, bool> belongsToChild, StoreTransaction childTransaction, StoreTransaction parentTransaction)
+    {
+        child._writes.AddRange(_writes.Where(w => belongsToChild(w.Object)));
+        _writes.RemoveAll(w => belongsToChild(w.Object));
+        childTransaction.Add(new RemoveMetaRange(KeyPrefix, "pending/")); // Left by an interrupted attempt.
+        child._writes.ForEach(w => childTransaction.Add(Encode(w)));
+        child._writes.ForEach(w => parentTransaction.Add(new RemoveMeta(GetKey(w.Version))));
+    }
+
+    private static void Finish(StoreTransaction transaction, Write write, bool isApplied) =>
+        (isApplied ? transaction.Append(write.Changes) : transaction.Add(new RemoveObject(write.Object.PendingId)))
+        .Add(new RemoveMeta(GetKey(write.Version)));
+
+    private static string GetKey(Eversion version) =>
+        string.Create(CultureInfo.InvariantCulture, $"{KeyPrefix}{version.Epoch.Value:x8}.{version.Version:x16}");
+
+    private static SetMeta Encode(Write write)
+    {
+        (ArrayBufferWriter<byte> header, List<ReadOnlyMemory<byte>> data) = (new(), []);
+        StoreTransactionCodec.Encode(write.Changes, header, data);
+        ArrayBufferWriter<byte> value = new((2 * header.WrittenCount) + (int)write.Changes.DataBytes + 32);
+        ByteWriter writer = new(value);
+        PgCodec.Write(writer, write.Version);
+        PgCodec.Write(writer, write.Object);
+        writer.WriteBytes(header.WrittenSpan);
+        data.ForEach(part => value.Write(part.Span));
+        return new SetMeta(GetKey(write.Version), value.WrittenMemory);
+    }
+
+    private sealed record Write(Eversion Version, ObjectId Object, StoreTransaction Changes, long StoredAtMs);
+}

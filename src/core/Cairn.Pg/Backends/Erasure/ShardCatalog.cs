@@ -1,0 +1,64 @@
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+
+namespace Cairn.Pg.Backends.Erasure;
+
+/// <summary>
+/// A shard's catalog without the objects that hold pending data. Every shard has each object's full size and attributes, but only its own
+/// part of the data, at offsets within the shard.
+/// </summary>
+/// <param name="listExtents">Lists extents at offsets within the object, for clients. If null, those of the shard are listed.</param>
+internal sealed class ShardCatalog(IObjectCatalog store, Func<ExtentQuery, IEnumerable<StoredRange>>? listExtents = null) : IObjectCatalog
+{
+    public IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length)
+    {
+        if (listExtents is null || !TryStat(pg, id, out ObjectStat stat) || offset >= stat.Size)
+        {
+            return store.ListAllocatedRanges(pg, id, offset, length);
+        }
+
+        ulong end = offset + Math.Min(length, stat.Size - offset);
+        return [.. listExtents(new ExtentQuery(id.Snapshot, ExtentKind.Allocated)).Where(r => r.Offset < end && r.End > offset)
+            .Select(r => new StoredRange(Math.Max(r.Offset, offset), Math.Min(r.End, end) - Math.Max(r.Offset, offset)))];
+    }
+
+    public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone) =>
+        listExtents is null ? store.ListChangedRanges(pg, clone)
+            : [.. listExtents(new ExtentQuery(clone.Snapshot, ExtentKind.ChangedAfter))];
+
+    public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) =>
+        store.ListObjects(pg, after, max);
+
+    /// <remarks>Callers take a short page for the last one, so hidden objects are made up for.</remarks>
+    public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped)
+    {
+        IReadOnlyList<ObjectId> page = store.ListByNamespace(pg, after, max, isSkipped);
+        ObjectId[] visible = [.. page.Where(static id => !id.IsPending)];
+        return page.Count < max || visible.Length == max ? visible
+            : [.. visible, .. ListByNamespace(pg, page[^1], max - visible.Length, isSkipped)];
+    }
+
+    public bool CollectionExists(PgId pg) => store.CollectionExists(pg);
+
+    public IReadOnlyList<PgId> ListCollections() => store.ListCollections();
+
+    public bool TryStat(PgId pg, ObjectId id, out ObjectStat stat) => store.TryStat(pg, id, out stat);
+
+    public long GetCloneBytes(PgId pg) => store.GetCloneBytes(pg);
+
+    public byte[]? GetXattr(PgId pg, ObjectId id, string name) => store.GetXattr(pg, id, name);
+
+    public IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id) => store.GetXattrs(pg, id);
+
+    public byte[]? GetOmap(PgId pg, ObjectId id, string key) => store.GetOmap(pg, id, key);
+
+    public IReadOnlyList<KeyValuePair<string, byte[]>> GetOmapRange(PgId pg, ObjectId id, string? after, int max) =>
+        store.GetOmapRange(pg, id, after, max);
+
+    public byte[]? GetMeta(PgId pg, string key) => store.GetMeta(pg, key);
+
+    public IReadOnlyList<KeyValuePair<string, byte[]>> ListMeta(PgId pg, string from, string to) => store.ListMeta(pg, from, to);
+
+    public IReadOnlyList<KeyValuePair<Eversion, byte[]>> ListLog(PgId pg) => store.ListLog(pg);
+}

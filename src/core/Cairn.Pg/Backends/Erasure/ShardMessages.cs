@@ -1,0 +1,43 @@
+using Cairn.Objects;
+using Cairn.Pg.Log;
+using Cairn.Pg.Messages;
+
+namespace Cairn.Pg.Backends.Erasure;
+
+/// <summary>The kinds of ranges that a shard can list for a head or clone.</summary>
+public enum ExtentKind : byte
+{
+    /// <summary>The ranges that hold data.</summary>
+    Allocated,
+
+    /// <summary>The ranges in which a clone may differ from the next newer clone or the head.</summary>
+    ChangedAfter,
+
+    /// <summary>The ranges that may differ from the next older clone, or from an empty object if there is none.</summary>
+    ChangedBefore,
+}
+
+/// <param name="Snapshot">The clone, or <see cref="ObjectId.Head"/>.</param>
+public readonly record struct ExtentQuery(ulong Snapshot, ExtentKind Kind);
+
+/// <summary>The primary's request for parts of one shard of an object.</summary>
+/// <param name="Sequence">Identifies the request within the interval.</param>
+/// <param name="State">The head or clone to read.</param>
+/// <param name="Version">The version that the object's head must have. It is committed.</param>
+/// <param name="Ranges">The ranges of the shard to read.</param>
+/// <param name="IsRecovery">Whether the read is charged to recovery instead of to a client.</param>
+public sealed record ShardRead(
+    ulong Sequence, ObjectId State, Eversion Version, IReadOnlyList<DataRange> Ranges, IReadOnlyList<ExtentQuery> Queries, bool IsRecovery)
+    : PgMessage;
+
+/// <param name="Error">Why the shard cannot provide this version, or an empty string.</param>
+/// <param name="Data">The content of the requested ranges, concatenated.</param>
+/// <param name="Extents">The answer to each query.</param>
+public sealed record ShardReadReply(
+    ulong Sequence, string Error, ReadOnlyMemory<byte> Data, IReadOnlyList<IReadOnlyList<DataRange>> Extents)
+    : PgMessage;
+
+/// <summary>
+/// Sent by a shard that has had pending writes for a while, and sent back by the primary for its <see cref="PgMessage.CommittedThrough"/>.
+/// </summary>
+public sealed record CommitPoll : PgMessage;
