@@ -42,9 +42,6 @@ public sealed record Pool
     /// <summary>The number of consecutive bytes of an object that one shard holds, or 0 in a replicated pool.</summary>
     public int StripeUnitBytes { get; init; }
 
-    /// <summary>The bytes that the OSDs store for each byte of a large object.</summary>
-    public double RawBytesPerByte => (double)Size / Math.Max(1, DataShards);
-
     /// <summary>The minimum number of acting OSDs that a PG needs to serve I/O.</summary>
     public required int MinSize { get; init; }
 
@@ -68,4 +65,19 @@ public sealed record Pool
     /// <summary>Options without a field of their own (<c>target_max_misplaced_ratio</c>, application tags, ...), by name.</summary>
     public ImmutableSortedDictionary<string, string> Options { get; init; } =
         ImmutableSortedDictionary.Create<string, string>(StringComparer.Ordinal);
+
+    /// <summary>
+    /// Estimates what the OSDs store for these objects from their mean size. Each parity shard is as long as the first data shard, which
+    /// holds all of an object that is smaller than a stripe unit.
+    /// </summary>
+    public double EstimateRawBytes(double bytes, double objects)
+    {
+        if (DataShards == 0)
+        {
+            return bytes * Size;
+        }
+
+        double parity = Math.Max(bytes / DataShards, Math.Min(bytes, objects * StripeUnitBytes));
+        return bytes + (parity * (Size - DataShards));
+    }
 }

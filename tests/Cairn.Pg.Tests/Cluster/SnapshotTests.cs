@@ -22,13 +22,13 @@ public sealed class SnapshotTests
     public void Only_the_first_write_after_a_snapshot_creates_a_clone()
     {
         _cluster.Write("a", "one");
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         Assert.Equal("one", ReadAt(first));
         Assert.Empty(ListClones(0));
         _cluster.Write("a", "two");
         _cluster.Write("a", "three");
-        ulong second = CreateSnapshot();
-        ulong third = CreateSnapshot();
+        ulong second = _cluster.CreateSnapshot();
+        ulong third = _cluster.CreateSnapshot();
         _cluster.Write("a", "four");
         Assert.Equal(["one", "three", "three", "four"], [ReadAt(first), ReadAt(second), ReadAt(third), _cluster.Read("a")]);
         Assert.All([0, 1, 2], osd => Assert.Equal([first, third], ListClones(osd)));
@@ -41,12 +41,12 @@ public sealed class SnapshotTests
     {
         List<string> names = ["a", .. Enumerable.Range(0, 300).Select(static i => $"other{i}")];
         names.ForEach(name => _cluster.Write(name, "one"));
-        ulong kept = CreateSnapshot();
+        ulong kept = _cluster.CreateSnapshot();
         names.ForEach(name => _cluster.Write(name, "two"));
-        ulong removed = CreateSnapshot();
+        ulong removed = _cluster.CreateSnapshot();
         _cluster.Write("a", "three");
 
-        RemoveSnapshots(removed);
+        _cluster.RemoveSnapshots(removed);
         _cluster.RunFor(10_000);
 
         Assert.Equal([kept], ListClones(0));
@@ -63,12 +63,12 @@ public sealed class SnapshotTests
         }
 
         _cluster.Write("a", "1111");
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         Assert.Equal((4, 0), GetUsage());
         _cluster.Down(1, 0, 2);
         _cluster.Run();
         _cluster.Write("a", "22222");
-        ulong second = CreateSnapshot();
+        ulong second = _cluster.CreateSnapshot();
         _cluster.Execute("a", new RollbackOp(first));
         Assert.Equal((4, 9), GetUsage());
 
@@ -82,20 +82,20 @@ public sealed class SnapshotTests
         _cluster.Run();
         _cluster.Execute("a", new RemoveOp());
         Assert.Equal((0, 9), GetUsage());
-        RemoveSnapshots(second);
+        _cluster.RemoveSnapshots(second);
         Assert.Equal((0, 4), GetUsage());
-        RemoveSnapshots(first);
+        _cluster.RemoveSnapshots(first);
         Assert.Equal((0, 0), GetUsage());
     }
 
     [Fact]
     public void Objects_created_or_removed_between_snapshots_appear_in_the_right_ones()
     {
-        ulong before = CreateSnapshot();
+        ulong before = _cluster.CreateSnapshot();
         _cluster.Write("a", "one");
-        ulong during = CreateSnapshot();
+        ulong during = _cluster.CreateSnapshot();
         Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new RemoveOp()).Status);
-        ulong after = CreateSnapshot();
+        ulong after = _cluster.CreateSnapshot();
         Assert.Equal([nameof(OpStatus.NotFound), "one", nameof(OpStatus.NotFound), nameof(OpStatus.NotFound)],
             [ReadAt(before), ReadAt(during), ReadAt(after), _cluster.Read("a")]);
         Assert.Equal(0, _cluster.Primary.LastStats!.Objects);
@@ -109,7 +109,7 @@ public sealed class SnapshotTests
     [Fact]
     public void An_object_removed_and_recreated_in_one_operation_does_not_appear_in_an_earlier_snapshot()
     {
-        ulong before = CreateSnapshot();
+        ulong before = _cluster.CreateSnapshot();
         _cluster.Write("a", "one");
         Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new RemoveOp(), new WriteFullOp("two"u8.ToArray())).Status);
         Assert.Equal([nameof(OpStatus.NotFound), "two"], [ReadAt(before), _cluster.Read("a")]);
@@ -121,10 +121,10 @@ public sealed class SnapshotTests
     public void Trimming_clones_does_not_fail_a_version_assertion()
     {
         _cluster.Write("a", "one");
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         var isTwo = new AssertVersionOp(_cluster.Write("a", "two").Version);
-        ulong second = CreateSnapshot();
-        RemoveSnapshots(first);
+        ulong second = _cluster.CreateSnapshot();
+        _cluster.RemoveSnapshots(first);
         _cluster.RunFor(3000);
         Assert.Empty(ListClones(0));
         Assert.Equal(isTwo.Version, _cluster.Execute("a", new StatOp()).Results[0].Stat!.Value.Version);
@@ -139,14 +139,14 @@ public sealed class SnapshotTests
     public void Trimming_changes_neither_the_version_nor_the_xattrs_on_any_replica()
     {
         _cluster.Write("a", "one");
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         _cluster.Write("a", "two");
-        ulong second = CreateSnapshot();
+        ulong second = _cluster.CreateSnapshot();
         Eversion written = _cluster.Write("a", "three").Version;
         _cluster.Down(2, 0, 1);
         foreach (ulong snapshot in (ulong[])[first, second])
         {
-            RemoveSnapshots(snapshot);
+            _cluster.RemoveSnapshots(snapshot);
             _cluster.RunFor(3000);
         }
 
@@ -157,7 +157,7 @@ public sealed class SnapshotTests
         Assert.Equal((written, written), (reply.Version, reply.Results[0].Stat!.Value.Version));
         Assert.Empty(reply.Results[1].Values);
 
-        ulong third = CreateSnapshot();
+        ulong third = _cluster.CreateSnapshot();
         Eversion later = _cluster.Write("a", "four").Version;
         Assert.Equal(later, _cluster.Execute("a", new StatOp()).Version);
         Assert.Equal(written, RunAtSnapshot(third, () => _cluster.Execute("a", new StatOp())).Version);
@@ -167,7 +167,7 @@ public sealed class SnapshotTests
     public void A_read_at_a_snapshot_reports_the_version_of_its_clone_while_a_write_is_in_flight()
     {
         Eversion written = _cluster.Write("a", "0123456789").Version;
-        ulong snapshot = CreateSnapshot();
+        ulong snapshot = _cluster.CreateSnapshot();
         Write(0, "x");
         _cluster.MessageFilter = static (_, _, message) => message is not RepOpReply;
         ulong write = _cluster.Submit("a", new WriteOp(0, "y"u8.ToArray()));
@@ -180,11 +180,11 @@ public sealed class SnapshotTests
     public void A_replica_that_was_down_receives_only_the_new_clones_and_changes()
     {
         _cluster.Write("a", new string('.', 100_000));
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         Write(10, "first");
         _cluster.Down(2, 0, 1);
         Write(20, "second");
-        ulong second = CreateSnapshot();
+        ulong second = _cluster.CreateSnapshot();
         Write(30, "third");
         List<Push> pushes = [];
         _cluster.MessageFilter = (_, _, message) =>
@@ -203,9 +203,9 @@ public sealed class SnapshotTests
     public void An_empty_replica_receives_all_clones_as_deltas()
     {
         _cluster.Write("a", new string('.', 100_000));
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         Write(10, "first");
-        ulong second = CreateSnapshot();
+        ulong second = _cluster.CreateSnapshot();
         _cluster.Execute("a", new TruncateOp(50_000), new SetXattrOp("x", "1"u8.ToArray()));
         long bytes = 0;
         _cluster.MessageFilter = (_, _, message) =>
@@ -227,7 +227,7 @@ public sealed class SnapshotTests
     public void Writes_do_not_wait_while_clones_are_pushed_to_a_replica(int target)
     {
         Write(0, "begin");
-        CreateSnapshot();
+        _cluster.CreateSnapshot();
         Write(10, "first");
         if (target == 2)
         {
@@ -237,7 +237,7 @@ public sealed class SnapshotTests
         for (int i = 0; i < 5; i++)
         {
             Write((ulong)i, $"more{i}");
-            CreateSnapshot();
+            _cluster.CreateSnapshot();
         }
 
         Write(20, "last");
@@ -255,7 +255,7 @@ public sealed class SnapshotTests
         ulong write = _cluster.Submit("a", new WriteOp(30, "now"u8.ToArray()));
         _cluster.Run();
         Assert.Equal(OpStatus.Ok, _cluster.FindReply(write)?.Status);
-        CreateSnapshot();
+        _cluster.CreateSnapshot();
         Write(40, "then");
 
         _cluster.MessageFilter = static (_, _, _) => true;
@@ -275,7 +275,7 @@ public sealed class SnapshotTests
         for (int i = 0; i < 5; i++)
         {
             Write((ulong)i, $"more{i}");
-            CreateSnapshot();
+            _cluster.CreateSnapshot();
         }
 
         Write(20, "last");
@@ -305,19 +305,19 @@ public sealed class SnapshotTests
     public void Clones_of_a_removed_snapshot_are_trimmed_from_every_replica_automatically()
     {
         _cluster.Write("a", "one");
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         _cluster.Write("a", "two");
-        ulong second = CreateSnapshot();
+        ulong second = _cluster.CreateSnapshot();
         _cluster.Write("a", "three");
-        ulong third = CreateSnapshot();
+        ulong third = _cluster.CreateSnapshot();
         _cluster.Execute("a", new RemoveOp());
-        RemoveSnapshots(first, third);
+        _cluster.RemoveSnapshots(first, third);
         _cluster.RunFor(3000);
         Assert.All([0, 1, 2], osd => Assert.Equal([second], ListClones(osd)));
         Assert.Equal("two", ReadAt(second));
         Assert.Equal(_cluster.Map.SnapshotTrims[1], _cluster.Primary.LastStats!.TrimmedThrough);
 
-        RemoveSnapshots(second);
+        _cluster.RemoveSnapshots(second);
         _cluster.RunFor(3000);
         Assert.All([0, 1, 2], osd => Assert.Equal("", _cluster.GetContent(osd)));
     }
@@ -327,9 +327,9 @@ public sealed class SnapshotTests
     public void A_deep_scrub_reads_clones_without_blocking_writes()
     {
         _cluster.Write("a", "one");
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         _cluster.Write("a", "two");
-        CreateSnapshot();
+        _cluster.CreateSnapshot();
         _cluster.Write("a", "three");
         Assert.True(_cluster.Osds[2].Store.Corrupt(_cluster.Pg, Id.AtSnapshot(first)));
         HashSet<(bool IsKept, bool IsAwaited)> reads = [];
@@ -345,9 +345,9 @@ public sealed class SnapshotTests
     {
         _cluster.Write("a", "one");
         _cluster.Execute("a", new SetXattrOp("x", "1"u8.ToArray()), new OmapSetOp([new("k", "v"u8.ToArray())]));
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         _cluster.Execute("a", new WriteFullOp("longer"u8.ToArray()), new RemoveXattrOp("x"), new OmapClearOp());
-        ulong second = CreateSnapshot();
+        ulong second = _cluster.CreateSnapshot();
         Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new RollbackOp(first)).Status);
         Assert.Equal("one", _cluster.Read("a"));
         Assert.Equal("1"u8.ToArray(), _cluster.Execute("a", new GetXattrOp("x")).Results[0].Data.ToArray());
@@ -362,10 +362,10 @@ public sealed class SnapshotTests
     {
         _cluster.Write("a", new string('.', 1000));
         _cluster.Write("b", "same");
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         Write(100, "xyz");
         _cluster.Write("c", "new");
-        ulong second = CreateSnapshot();
+        ulong second = _cluster.CreateSnapshot();
         Write(500, "xyz");
         Assert.Equal(["a", "c"], List(new ListChangedObjectsOp(null, 9, "", first, second)));
         Assert.Equal(["a"], List(new ListChangedObjectsOp(null, 9, "", second, ObjectId.Head)));
@@ -383,12 +383,12 @@ public sealed class SnapshotTests
     {
         _cluster.Write("a", new string('.', 1000));
         _cluster.Execute("a", new ZeroOp(300, 400));
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         Write(0, "first");
         _cluster.Down(2, 0, 1);
         _cluster.Execute("a", new ZeroOp(200, 600));
         Write(400, "xyz");
-        ulong second = CreateSnapshot();
+        ulong second = _cluster.CreateSnapshot();
         Write(500, "xyz");
         StoredRange[] between = MapChanges(second, first), since = MapChanges(ObjectId.Head, second);
         StoredRange[][] stored = [MapData(first), MapData(second), MapData(ObjectId.Head)];
@@ -409,7 +409,7 @@ public sealed class SnapshotTests
         _cluster.Write("a", new string('.', 1000));
         _cluster.Execute("a", new ZeroOp(200, 600));
         _cluster.Execute("a", new WriteOp(500, new byte[10]));
-        ulong first = CreateSnapshot();
+        ulong first = _cluster.CreateSnapshot();
         Write(0, new string('x', 1000));
         Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new RollbackOp(first)).Status);
         Assert.Equal(ReadAt(first), _cluster.Read("a"));
@@ -424,7 +424,7 @@ public sealed class SnapshotTests
     public void A_client_with_an_older_map_is_notified_of_the_snapshot_epoch()
     {
         Epoch old = _cluster.Map.Epoch;
-        CreateSnapshot();
+        _cluster.CreateSnapshot();
         var op = new OsdOp(new RequestId(7, 1000), _cluster.Pg, Id, old, [new WriteFullOp("x"u8.ToArray())]);
         _cluster.Primary.Handle(_cluster.Pg, new Inputs.ClientOp(op, 1000, _cluster.Client));
         _cluster.Run();
@@ -433,30 +433,6 @@ public sealed class SnapshotTests
     }
 
     private void Write(ulong offset, string text) => _cluster.Execute("a", new WriteOp(offset, Encoding.UTF8.GetBytes(text)));
-
-    private ulong CreateSnapshot()
-    {
-        var id = new NamespaceId(_cluster.Pg.Pool, "");
-        _cluster.AdvanceMap(null, m => m with
-        {
-            Snapshots = m.Snapshots.SetItem(id, m.GetSnapshots(id.Pool, "").With(new Snapshot(m.NewestSnapshot + 1, 0))),
-            NewestSnapshot = m.NewestSnapshot + 1,
-            LastSnapshotEpoch = m.Epoch,
-        });
-        _cluster.Run();
-        return _cluster.Map.NewestSnapshot;
-    }
-
-    private void RemoveSnapshots(params ulong[] snapshots)
-    {
-        var id = new NamespaceId(_cluster.Pg.Pool, "");
-        _cluster.AdvanceMap(null, m => m with
-        {
-            Snapshots = m.Snapshots.SetItem(id, m.GetSnapshots(id.Pool, "").Without(snapshots.ToHashSet())),
-            SnapshotTrims = m.SnapshotTrims.SetItem(id.Pool, m.Epoch),
-        });
-        _cluster.Run();
-    }
 
     private T RunAtSnapshot<T>(ulong snapshot, Func<T> act)
     {

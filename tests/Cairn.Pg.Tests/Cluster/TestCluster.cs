@@ -4,6 +4,8 @@ using System.Text;
 using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Effects;
@@ -38,7 +40,8 @@ internal sealed class TestCluster
     {
     }
 
-    public TestCluster(int osds, int minSize, PgOptions options, int[] up)
+    /// <param name="dataShards">If not 0, the pool is erasure-coded with units of 4 bytes, and has a shard on each OSD that is up.</param>
+    public TestCluster(int osds, int minSize, PgOptions options, int[] up, int dataShards = 0)
     {
         Options = options;
         Osds = [.. Enumerable.Range(0, osds).Select(i => new TestOsd(this, new OsdId(i)))];
@@ -46,6 +49,7 @@ internal sealed class TestCluster
         {
             Id = PoolId, Name = "p", Size = 3, MinSize = minSize, PgNum = 1, PgpNum = 1, CrushRule = 0, CreatedIn = new Epoch(2),
         };
+        pool = dataShards == 0 ? pool : pool with { Type = PoolType.Erasure, Size = up.Length, DataShards = dataShards, StripeUnitBytes = 4 };
         var states = Enumerable.Range(0, osds).Select(
             _ => (OsdState?)new OsdState { Uuid = Guid.Empty, Up = true, UpFrom = new Epoch(1), Weight = OsdState.FullWeight });
         _maps.Add(new OsdMap { Fsid = Guid.Empty, Crush = new CrushMap(), Epoch = new Epoch(1), Osds = [.. states] });
@@ -54,12 +58,12 @@ internal sealed class TestCluster
         _sets.Add(([.. up], [.. up]));
         foreach (int osd in up)
         {
-            Osds[osd].Create(Pg);
+            Osds[osd].Create(GetCopy(Pg, osd));
         }
 
         foreach (TestOsd osd in Osds)
         {
-            osd.Handle(Pg, new ActMap());
+            osd.Handle(GetCopy(Pg, osd.Id.Value), new ActMap());
         }
     }
 
@@ -106,6 +110,10 @@ internal sealed class TestCluster
     public PgTime Now => new(_nowMs, 1_700_000_000_000 + _nowMs + ClockSkewMs);
 
     public TestOsd Primary => Osds[GetMapping(Map, Pg).ActingPrimary.Value];
+
+    /// <summary>Adds the shard that an OSD has in the acting set, if the pool is erasure-coded.</summary>
+    public PgId GetCopy(PgId pg, int osd) => Map.Pools.GetValueOrDefault(PoolId) is { Type: PoolType.Erasure }
+        && _sets[^1].Acting.IndexOf(osd) is >= 0 and var shard ? pg with { Shard = new ShardId(shard) } : pg;
 
     public OsdMap GetMap(Epoch epoch) => _maps[(int)epoch.Value - 1];
 
@@ -263,6 +271,30 @@ internal sealed class TestCluster
         }
     }
 
+    public ulong CreateSnapshot()
+    {
+        var id = new NamespaceId(Pg.Pool, "");
+        AdvanceMap(null, m => m with
+        {
+            Snapshots = m.Snapshots.SetItem(id, m.GetSnapshots(id.Pool, "").With(new Snapshot(m.NewestSnapshot + 1, 0))),
+            NewestSnapshot = m.NewestSnapshot + 1,
+            LastSnapshotEpoch = m.Epoch,
+        });
+        Run();
+        return Map.NewestSnapshot;
+    }
+
+    public void RemoveSnapshots(params ulong[] snapshots)
+    {
+        var id = new NamespaceId(Pg.Pool, "");
+        AdvanceMap(null, m => m with
+        {
+            Snapshots = m.Snapshots.SetItem(id, m.GetSnapshots(id.Pool, "").Without(snapshots.ToHashSet())),
+            SnapshotTrims = m.SnapshotTrims.SetItem(id.Pool, m.Epoch),
+        });
+        Run();
+    }
+
     public ObjectId GetObjectId(string name) => new(PoolId, Namespace, name);
 
     /// <summary>
@@ -277,7 +309,7 @@ internal sealed class TestCluster
         ObjectId id = GetObjectId(name).AtSnapshot(Snapshot);
         PgId pg = new(PoolId, ObjectHash.StableMod(id.Hash, Map.Pools[PoolId].PgNum, ObjectHash.GetPgNumMask(Map.Pools[PoolId].PgNum)));
         var op = new OsdOp(new RequestId(7, sequence), pg, id, Map.Epoch, steps) { AgeMs = ageMs, PoolIdentity = PoolIdentity };
-        Primary.Handle(pg, new ClientOp(op, (long)sequence, Client));
+        Primary.Handle(GetCopy(pg, Primary.Id.Value), new ClientOp(op, (long)sequence, Client));
         return sequence;
     }
 
@@ -311,5 +343,5 @@ internal sealed class TestCluster
         string.Join(' ', Osds[osd].Store.ListObjects(pg ?? Pg, null, 1000).OrderBy(static o => o.Id.Name, StringComparer.Ordinal)
             .Select(o => $"{o.Id.Name}={Encoding.UTF8.GetString(Osds[osd].Store.Read(pg ?? Pg, o.Id, 0, o.Stat.Size)!.Value.Span)}"));
 
-    private static OsdId GetPrimary(ImmutableArray<OsdId> set) => set.IsEmpty ? OsdId.NoPrimary : set[0];
+    private static OsdId GetPrimary(ImmutableArray<OsdId> set) => set.FirstOrDefault(static o => o.IsValid, OsdId.NoPrimary);
 }

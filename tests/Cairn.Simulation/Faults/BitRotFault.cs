@@ -33,20 +33,22 @@ public sealed class BitRotFault(long meanGapUs) : RepeatedFault(meanGapUs), IFau
             osd.Run(() => RequestScrub(osd, new ScrubCommand(random.NextBool(0.5), random.NextBool(0.5))));
         }
 
-        var copies = osd.Disk.Store.Content.SelectMany(static c => c.Value.Objects.Keys.Select(id => (Pg: c.Key, Id: id))).ToList();
+        var copies = osd.Disk.Store.Content.SelectMany(static c => c.Value.Objects.Keys.Select(id => (Pg: c.Key, Id: id)))
+            .Where(static copy => !copy.Id.IsPending).ToList();
         if (copies.Count == 0)
         {
             return;
         }
 
         (PgId pg, ObjectId id) = random.Pick(copies);
-        bool othersAreGood = simCluster.Osds.All(
-            o => o.Disk.Store.Content.GetValueOrDefault(pg)?.Objects.Values.All(static v => !v.Corrupt) != false);
+        IEnumerable<ModelCollection> ListCopies(SimOsd holder) =>
+            holder.Disk.Store.Content.Where(c => c.Key.WithoutShard == pg.WithoutShard).Select(static c => c.Value);
+        bool othersAreGood = simCluster.Osds.SelectMany(ListCopies).All(static c => c.Objects.Values.All(static v => !v.Corrupt));
         // A write that no other replica has yet may be in flight, even in a pool that is being deleted, which does not count toward the
         // cluster being clean.
         Eversion version = osd.Disk.Store.Content[pg].Objects[id].Version;
-        bool isElsewhere = simCluster.Osds.Any(o => o != osd && o.Disk.Store.Content.GetValueOrDefault(pg) is { } content
-            && content.Objects.TryGetValue(id, out ModelObject? other) && other.Version == version);
+        bool isElsewhere = simCluster.Osds.Where(o => o != osd).SelectMany(ListCopies)
+            .Count(c => c.Objects.GetValueOrDefault(id)?.Version == version) >= Math.Max(1, simCluster.Options.DataShards);
         if (simCluster.IsClean && simCluster.Osds.All(static o => o.IsRunning) && othersAreGood && isElsewhere
             && osd.Disk.Store.Corrupt(pg, id))
         {

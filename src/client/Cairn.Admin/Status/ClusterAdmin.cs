@@ -50,7 +50,10 @@ public sealed class ClusterAdmin
     {
         DfReply reply = await _monitors.GetDfAsync(cancellationToken);
         IEnumerable<PoolUsage> pools = reply.Pools.Select(
-            static p => new PoolUsage(p.Id, p.Name, p.Pgs, p.Objects, p.Bytes, p.SnapshotBytes, p.UsedBytes, p.AvailableBytes));
+            static p => new PoolUsage(p.Id, p.Name, p.Pgs, p.Objects, p.Bytes, p.SnapshotBytes, p.UsedBytes, p.AvailableBytes)
+            {
+                StripeBytes = p.StripeBytes,
+            });
         return new SpaceUsage(reply.CapacityBytes, reply.UsedBytes, reply.AvailableBytes, [.. pools]);
     }
 

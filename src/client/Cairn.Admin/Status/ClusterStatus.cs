@@ -51,7 +51,11 @@ public sealed record SpaceUsage(ulong CapacityBytes, ulong UsedBytes, ulong Avai
 /// <param name="UsedBytes">The raw space used, including replication.</param>
 /// <param name="AvailableBytes">The data that can still be stored before the first OSD is full.</param>
 public sealed record PoolUsage(
-    long Id, string Name, uint Pgs, ulong Objects, ulong Bytes, ulong SnapshotBytes, ulong UsedBytes, ulong AvailableBytes);
+    long Id, string Name, uint Pgs, ulong Objects, ulong Bytes, ulong SnapshotBytes, ulong UsedBytes, ulong AvailableBytes)
+{
+    /// <summary>The data in one stripe of an erasure-coded pool, and otherwise 0. Smaller objects save less space.</summary>
+    public uint StripeBytes { get; init; }
+}
 
 /// <summary>The releases that the daemons run.</summary>
 /// <param name="FeatureLevel">The feature level that the monitors use.</param>

@@ -72,6 +72,9 @@ internal static class StatusCommands
                 p.Name, p.Id, p.Pgs, FormatCount(p.Objects), FormatBytes(p.Bytes), FormatBytes(p.SnapshotBytes), FormatBytes(p.UsedBytes),
                 FormatBytes(p.AvailableBytes),
             ]),
+            .. u.Pools.Where(static p => p.Bytes > 0 && p.Bytes < p.Objects * p.StripeBytes).Select(static p => FormattableString.Invariant(
+                $"pool '{p.Name}' uses {(double)p.UsedBytes / p.Bytes:0.0} times what it stores, because its objects are smaller than ")
+                + $"a stripe ({FormatBytes(p.StripeBytes)}) on average"),
         ]));
 
     public static Command Top => Define(

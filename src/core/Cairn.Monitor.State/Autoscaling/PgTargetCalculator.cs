@@ -43,7 +43,7 @@ internal sealed class PgTargetCalculator
                 if (map.GetOsd(osd) is not null)
                 {
                     _pgsPerOsd[osd.Value]++;
-                    _bytesPerOsd[osd.Value] += counted;
+                    _bytesPerOsd[osd.Value] += counted / Math.Max(1, map.Pools[view.Pg.Pool].DataShards);
                 }
             }
         }
@@ -66,7 +66,7 @@ internal sealed class PgTargetCalculator
 
         double bytes = _pools.GetValueOrDefault(pool.Id).Counted;
         double all = weights.Keys.Sum(osd => _bytesPerOsd[osd]);
-        double share = all > 0 ? Math.Min(1, bytes * pool.RawBytesPerByte / all) : 1;
+        double share = all > 0 ? Math.Min(1, pool.EstimateRawBytes(bytes, objects: 0) / all) : 1;
         uint bySize = RoundDownToPowerOf2(bytes / _options.MinPgBytes);
         uint byShare = RoundDownToPowerOf2(share * weights.Count * _options.TargetPgsPerOsd / pool.Size);
         (uint target, string reason) = bySize <= byShare

@@ -118,6 +118,7 @@ internal static class PgHealth
         string blocked =
             view.Stat is { BlockedBy.Count: > 0 } stat ? $", blocked by {string.Join(",", stat.BlockedBy.Select(o => $"osd.{o}"))}" : "";
         string holes = string.Join(",", view.Mapping.Acting.Index().Where(static o => !o.Item.IsValid).Select(static o => o.Index));
-        return $"pg {view.Pg} is {view.State}, acting [{acting}]{(holes.Length > 0 ? $", missing shard(s) {holes}" : "")}{blocked}";
+        return $"pg {view.Pg} is {view.State}, acting [{acting}]{(holes.Length > 0 ? $", missing shard(s) {holes}" : "")}{blocked}"
+            + (view.States.HasFlag(PgStates.Down) ? $"; start the OSDs that block it, or see 'cairn pg query {view.Pg}'" : "");
     }
 }

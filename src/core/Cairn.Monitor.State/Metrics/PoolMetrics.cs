@@ -110,7 +110,7 @@ internal static class PoolMetrics
     /// <param name="Rates">The I/O rates, or null if no PG has reported.</param>
     private sealed record PoolView((string, string) Id, Pool Pool, PgSummary Summary, ulong? AvailableBytes, IoRates? Rates)
     {
-        public double UsedBytes => Summary.Bytes * Pool.RawBytesPerByte;
+        public double UsedBytes => Pool.EstimateRawBytes(Summary.Bytes, Summary.Objects);
 
         /// <summary>The PG counts for each individual state name.</summary>
         public ILookup<string, uint> States { get; } = Summary.States

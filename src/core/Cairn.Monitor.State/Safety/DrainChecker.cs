@@ -43,8 +43,9 @@ internal static class DrainChecker
         Dictionary<OsdId, OsdStat> stats = seen.Osds.Where(static s => s.CapacityBytes > 0).ToDictionary(static s => new OsdId(s.Osd));
 
         // A PG's logical size includes holes and excludes omap, so it serves only to divide the real usage of the OSDs that hold it.
-        static double GetShare(PgView view) => 1.0 + (view.Stat?.Bytes ?? 0) + (view.Stat?.SnapshotBytes ?? 0);
-        Dictionary<OsdId, double> shares = seen.Pgs.SelectMany(static v => v.CompleteReplicas, static (v, osd) => (osd, GetShare(v)))
+        double GetShare(PgView view) =>
+            1.0 + (((view.Stat?.Bytes ?? 0) + (view.Stat?.SnapshotBytes ?? 0)) / Math.Max(1.0, map.Pools[view.Pg.Pool].DataShards));
+        Dictionary<OsdId, double> shares = seen.Pgs.SelectMany(static v => v.CompleteReplicas, (v, osd) => (osd, GetShare(v)))
             .AggregateBy(static s => s.osd, 0.0, static (sum, s) => sum + s.Item2).ToDictionary();
         Func<PgId, OsdId[]> place = SafetyPolicy.GetEventualPlacement(map);
         (Dictionary<OsdId, double> used, HashSet<OsdId> receiving) = ([], []);

@@ -131,7 +131,8 @@ internal abstract class PoolBackend
     public virtual ulong GetStoredBytes(ulong size) => size;
 
     /// <summary>Adds the next range of an object's data to its deep scrub entry.</summary>
-    public abstract ScrubEntry AddToDigest(ScrubEntry entry, ScrubRequest request, ulong offset, ReadOnlyMemory<byte> data);
+    /// <param name="seed">Any number that is the same on all copies.</param>
+    public abstract ScrubEntry AddToDigest(ScrubEntry entry, ulong seed, ulong offset, ReadOnlyMemory<byte> data);
 
     /// <summary>Compares the scrub results of all copies of an object.</summary>
     /// <returns>The inconsistency, or null if there is none.</returns>

@@ -110,7 +110,7 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         ObjectId id, Eversion version, DeltaBase since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback) =>
         PushBuilder.Build(pg, id, version, since, ahead, from, callback);
 
-    public override ScrubEntry AddToDigest(ScrubEntry entry, ScrubRequest request, ulong offset, ReadOnlyMemory<byte> data) =>
+    public override ScrubEntry AddToDigest(ScrubEntry entry, ulong seed, ulong offset, ReadOnlyMemory<byte> data) =>
         entry with { DataDigest = Crc32C.Append(entry.DataDigest, data.Span) };
 
     public override InconsistentObject? FindInconsistency(

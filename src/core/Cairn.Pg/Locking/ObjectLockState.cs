@@ -22,6 +22,9 @@ internal sealed class ObjectLockState
     /// <summary>The write that is reading data it depends on, if any. All other operations wait for it.</summary>
     public WaitingOp? Exclusive { get; set; }
 
+    /// <summary>A write of the PG's own that waits for the running operations. The waiting ones wait for it.</summary>
+    public Action? InternalWrite { get; set; }
+
     /// <summary>The waiting operations, in order of arrival.</summary>
     public List<WaitingOp> Waiting { get; } = [];
 
@@ -41,7 +44,8 @@ internal sealed class ObjectLockState
     /// <summary>The input that last wrote the object. The write is visible in the catalog from the next input on.</summary>
     public ulong LastWriteInput { get; set; }
 
-    public bool IsIdle => _writes.Count == 0 && _readers.Count == 0 && Exclusive is null && Waiting.Count == 0 && !IsDraining;
+    public bool IsIdle =>
+        _writes.Count == 0 && _readers.Count == 0 && Exclusive is null && InternalWrite is null && Waiting.Count == 0 && !IsDraining;
 
     /// <summary>Returns the newest version that can no longer be rolled back.</summary>
     /// <param name="newest">The version of the head, including all writes in flight, or that of a clone.</param>

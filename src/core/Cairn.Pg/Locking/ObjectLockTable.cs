@@ -35,6 +35,9 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         !_states.TryGetValue(id, out ObjectLockState? lockState)
         || (lockState.Exclusive is null && (pg.Backend.HasWholeCopies || lockState is { WritesInFlight: 0, Readers: 0 }));
 
+    /// <summary>Holds back client operations until <see cref="CanStartInternalWrite"/> is true, and then runs the action.</summary>
+    public void EnqueueInternalWrite(ObjectId id, Action write) => _states[id].InternalWrite = write;
+
     /// <summary>Returns the first matching object that has an uncommitted write, or null if there is none.</summary>
     public ObjectId? FindFirstUncommitted(Func<ObjectId, bool> predicate) =>
         _states.Where(g => g.Value.WritesInFlight > 0 && predicate(g.Key)).Select(static g => g.Key).Min();
@@ -45,7 +48,7 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         ObjectLockState lockState = GetOrCreate(id);
         lockState.NeedsRedrain = false;
         lockState.IsDraining = true;
-        if (lockState.ConflictsWithWaiter(op) || !tryRun(op, id, lockState))
+        if (lockState.InternalWrite is not null || lockState.ConflictsWithWaiter(op) || !tryRun(op, id, lockState))
         {
             lockState.Waiting.Add(op);
         }
@@ -147,7 +150,16 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         while (lockState.NeedsRedrain)
         {
             lockState.NeedsRedrain = false;
-            RunWaitingOps(id, lockState);
+            if (lockState.InternalWrite is { } write && CanStartInternalWrite(id) && !TryDeferUntilWriteVisible(id, lockState))
+            {
+                lockState.InternalWrite = null;
+                write();
+            }
+
+            if (lockState.InternalWrite is null)
+            {
+                RunWaitingOps(id, lockState);
+            }
         }
 
         lockState.IsDraining = false;

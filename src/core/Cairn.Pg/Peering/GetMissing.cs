@@ -21,7 +21,8 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
                 continue; // The authoritative OSD already sent its missing set with its log.
             }
 
-            if (!Pg.CanRecoverFromLog(peer))
+            // An empty shard that adopted the log would look current to the next peering, and displace its complete predecessor.
+            if (!Pg.CanRecoverFromLog(peer) || (osd.Shard.IsValid && peer.Info.IsEmpty && choice.Backfill.Contains(osd)))
             {
                 peer.RestartBackfill();
             }

@@ -23,7 +23,7 @@ internal sealed class ScrubMapBuilder
     private readonly ScrubRequest _request;
     private readonly Action<IReadOnlyList<ScrubEntry>> _onComplete;
     private readonly List<ScrubEntry> _entries = [];
-    private readonly Queue<(ObjectId State, ulong Offset, ulong End)> _parts = [];
+    private readonly Queue<(ObjectId State, ulong Offset, ulong End, ulong Seed)> _parts = [];
     private int _reading = -1;
     private long _stepBytes;
 
@@ -105,53 +105,74 @@ internal sealed class ScrubMapBuilder
             return;
         }
 
-        (ObjectId clone, ulong offset, ulong end) = _parts.Dequeue();
-        int length = (int)Math.Min(ReadBytes, end - offset);
-        _pg.Reads.Read(clone, offset, length, ReadPurpose.Scrub, read =>
+        (ObjectId state, ulong offset, ulong end, ulong seed) = _parts.Dequeue();
+        int length = (int)(end - offset);
+        _pg.Reads.Read(state, offset, length, ReadPurpose.Scrub, read =>
         {
             ScrubEntry entry = _entries[_reading];
-            if (read.Data is { } data && data.Length == length)
+            if (_request.ClonesOnly && !(_pg.Catalog.TryStat(_pg.Id, entry.Object, out ObjectStat head) && head.Version == entry.Version))
             {
-                _entries[_reading] = clone.Snapshot != ObjectId.Head
-                    ? entry
-                    : _pg.Backend.AddToDigest(entry, _request, offset, data);
-            }
-            else if (clone.Snapshot == ObjectId.Head || _pg.Catalog.TryStat(_pg.Id, clone, out _)) // Otherwise it was trimmed.
-            {
-                _entries[_reading] = entry with { ReadFailed = true };
-                _parts.Clear();
+                entry = entry with { Version = Eversion.Zero, Signature = default }; // The parts may be of different versions.
             }
 
+            if (read.Data is { } data && data.Length == length)
+            {
+                bool isCompared = !_request.ClonesOnly || (!_pg.Backend.HasWholeCopies && entry.Version != Eversion.Zero);
+                entry = isCompared ? _pg.Backend.AddToDigest(entry, seed, offset, data) : entry;
+            }
+            else if (!_request.ClonesOnly || (state.Snapshot != ObjectId.Head && _pg.Catalog.TryStat(_pg.Id, state, out _)))
+            {
+                entry = entry with { ReadFailed = true };
+                _parts.Clear();
+            }
+            else
+            {
+                entry = entry with { Version = Eversion.Zero, Signature = default }; // It was trimmed, or the next pass reports it.
+            }
+
+            _entries[_reading] = entry;
             ReadNext();
         });
     }
 
     /// <summary>
-    /// Queues the ranges to read. For clones, only unshared data is read, to verify that it is readable. Which data is shared may differ
-    /// between replicas, so it is not compared.
+    /// Queues the ranges to read. For clones, only unshared data is read. Which data is shared may differ between replicas, so it is not
+    /// compared. Shards add the same ranges of the next newer state, which yields the signature of the difference, and that is a codeword.
     /// </summary>
     private void EnqueueReads(ScrubEntry entry)
     {
+        ulong seed = ((ulong)_pg.Interval.Since.Value << 32) + _request.Sequence;
         if (!_request.ClonesOnly)
         {
-            EnqueueReads(entry.Object, new StoredRange(0, _pg.Backend.GetStoredBytes(entry.Size)));
+            EnqueueReads(entry.Object, 0, _pg.Backend.GetStoredBytes(entry.Size), seed);
             return;
         }
 
-        foreach ((ObjectId clone, _) in ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, entry.Object).Skip(1))
+        (ObjectId Id, ObjectStat Stat)[] states = [.. ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, entry.Object)];
+        if (!_pg.Backend.HasWholeCopies)
         {
+            entry = entry with { Size = states.Select(static s => s.Stat.Size).DefaultIfEmpty().Max() };
+            bool isUnchanged = states is [var head, ..] && head.Stat.Version == entry.Version;
+            _entries[_reading] = isUnchanged ? _pg.Backend.AddToDigest(entry, seed, 0, default) : entry with { Version = Eversion.Zero };
+        }
+
+        foreach (((ObjectId clone, ObjectStat stat), (ObjectId newer, ObjectStat newerStat)) in states.Skip(1).Zip(states))
+        {
+            seed++; // With the same seed, an error in a clone would cancel out between its two differences.
             foreach (StoredRange range in _pg.Catalog.ListChangedRanges(_pg.Id, clone))
             {
-                EnqueueReads(clone, range);
+                ulong end = Math.Min(range.End, _pg.Backend.GetStoredBytes(stat.Size));
+                EnqueueReads(clone, range.Offset, end, seed);
+                EnqueueReads(newer, range.Offset, _pg.Backend.HasWholeCopies ? 0 : Math.Min(end, newerStat.Size), seed);
             }
         }
     }
 
-    private void EnqueueReads(ObjectId clone, StoredRange range)
+    private void EnqueueReads(ObjectId state, ulong from, ulong to, ulong seed)
     {
-        for (ulong at = range.Offset; at < range.End; at += ReadBytes)
+        for (ulong at = from; at < to; at += ReadBytes)
         {
-            _parts.Enqueue((clone, at, Math.Min(range.End, at + ReadBytes)));
+            _parts.Enqueue((state, at, Math.Min(to, at + ReadBytes), seed));
         }
     }
 

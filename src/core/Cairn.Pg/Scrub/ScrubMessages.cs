@@ -10,8 +10,8 @@ namespace Cairn.Pg.Scrub;
 public sealed record ScrubRequest(ulong Sequence, ObjectId? After, ObjectId? UpTo, bool Deep) : PgMessage
 {
     /// <summary>
-    /// Whether to check only that the unshared data of clones is readable. This is a separate, earlier pass: clones are immutable, so no
-    /// write has to wait for it or can preempt it. It is only sent if there are clones, in which case every OSD supports it.
+    /// Whether to check only the unshared data of clones. This is a separate, earlier pass: clones are immutable, so no write has to wait
+    /// for it or can preempt it. It is only sent if there are clones, in which case every OSD supports it.
     /// </summary>
     public bool ClonesOnly { get; init; }
 }

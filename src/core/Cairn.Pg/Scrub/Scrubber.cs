@@ -56,8 +56,8 @@ internal sealed class Scrubber(
     /// <summary>The object up to which the current scrub has read all clones.</summary>
     private ObjectId? _clonesReadTo;
 
-    /// <summary>The replicas with a clone that could not be read.</summary>
-    private readonly HashSet<(PeerId Osd, ObjectId Object)> _unreadableClones = [];
+    /// <summary>The copies with a clone that could not be read, or that does not fit the other shards.</summary>
+    private readonly HashSet<(PeerId Osd, ObjectId Object)> _badClones = [];
 
     private ScrubCommand? _running;
     private ScrubChunk? _chunk;
@@ -252,7 +252,7 @@ internal sealed class Scrubber(
         _unwritten.Clear();
         _preemptions = 0;
         _clonesReadTo = null;
-        _unreadableClones.Clear();
+        _badClones.Clear();
         pg.MarkStatsDirty();
         StartChunk(after: null);
     }
@@ -354,8 +354,8 @@ internal sealed class Scrubber(
             return;
         }
 
-        chunk.Maps = chunk.Maps.SetItem(from, _unreadableClones.Count == 0 ? entries :
-            [.. entries.Select(e => e with { ReadFailed = e.ReadFailed || _unreadableClones.Contains((from, e.Object)) })]);
+        chunk.Maps = chunk.Maps.SetItem(from, _badClones.Count == 0 ? entries :
+            [.. entries.Select(e => e with { ReadFailed = e.ReadFailed || _badClones.Contains((from, e.Object)) })]);
         if (chunk.Maps.Count < pg.Replicas.Length + 1)
         {
             return;
@@ -365,9 +365,15 @@ internal sealed class Scrubber(
         {
             foreach ((PeerId osd, IReadOnlyList<ScrubEntry> found) in chunk.Maps)
             {
-                _unreadableClones.UnionWith(found.Where(static e => e.ReadFailed).Select(e => (osd, e.Object)));
+                _badClones.UnionWith(found.Where(static e => e.ReadFailed).Select(e => (osd, e.Object)));
             }
 
+            // Shards of an object that was written meanwhile differ in their versions, and are not compared.
+            _badClones.UnionWith(
+                from found in pg.Backend.HasWholeCopies ? [] : ScrubMapComparer.Compare(pg.Backend, chunk.Maps, static _ => false)
+                from copy in found.ErrorsByOsd
+                where copy.Value == ScrubErrors.DataMismatch
+                select (copy.Key, found.Object));
             _clonesReadTo = chunk.UpTo;
             StartChunk(chunk.After);
             return;

@@ -82,7 +82,7 @@ internal sealed class StatsReporter(
             LogSize = pg.Log.Count,
             Objects = objects,
             Bytes = Math.Max(0, pg.Bytes),
-            SnapshotBytes = pg.Catalog.GetCloneBytes(pg.Id),
+            SnapshotBytes = pg.Catalog.GetCloneBytes(pg.Id) * pg.Backend.DataShards, // Other shards are assumed to hold as much.
             Degraded = shortfall > 0 ? Math.Max(0, degraded - backfilled) : degraded,
             Misplaced = shortfall > 0 ? 0 : toBackfill,
             Unfound = isActive && missingOnReplicas + pg.Missing.Count > 0 ? missingLocator.Unfound.Count() : 0,

@@ -63,19 +63,23 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
     private long _batchStartedAtMs;
     private long _scanStartedAtMs;
     private long _resumeAtMs;
+
+    /// <summary>Whether the batch waits for the operations on a busy object.</summary>
+    private bool _isQueued;
     private bool _isReserving;
     private bool _isReserved;
 
     /// <summary>The epoch up to which everything marked for removal has been removed from every replica of the PG.</summary>
     public Epoch TrimmedThrough { get; private set; }
 
-    private bool IsBatchCommitted => writeReplicator.InFlightCount == 0 || writeReplicator.Committed >= _awaited;
+    private bool IsBatchCommitted => !_isQueued && (writeReplicator.InFlightCount == 0 || writeReplicator.Committed >= _awaited);
 
     public void EndInterval()
     {
         _scanEpoch = Epoch.None;
         _awaited = default;
         _resumeAtMs = 0;
+        _isQueued = false;
         CancelReservation();
     }
 
@@ -166,35 +170,61 @@ internal sealed class SnapshotTrimmer(PgContext pg, ObjectLockTable locks, Write
                 continue; // Before snapshots were supported, a head did not link to its clones.
             }
 
-            // No client can see the trimmed clones, so trimming need not wait for the object to be idle. Some objects are never idle.
-            bool isFree = isBeingDeleted ? locks.IsIdle(id) : locks.CanStartInternalWrite(id);
-            if (isFree && !pg.Missing.Contains(id) && coordinator.CanTrim(id))
+            // No client can see the trimmed clones, so trimming does not wait for the object to be idle. Some objects never are.
+            if (!isBeingDeleted && !locks.CanStartInternalWrite(id))
             {
-                int taken = Math.Min(obsolete.Length, Math.Clamp(obsolete.Length / TrimDivisor, TrimBatchSize, MaxClones));
-                if (isBeingDeleted)
-                {
-                    Remove(id, stat);
-                }
-                else
-                {
-                    TrimClones(id, stat, obsolete[^taken..]);
-                }
-
-                changed.Add(id);
-                trimmed += taken;
-                if (taken < obsolete.Length)
-                {
-                    (_cursor, _isAtEnd) = (before, false); // The next batch continues with this object.
-                    break;
-                }
+                (_isQueued, _isAtEnd) = (true, false);
+                locks.EnqueueInternalWrite(id, () => TrimQueued(id, before));
+                break;
             }
-            else
+
+            if (!CanChange(id) || (isBeingDeleted && !locks.IsIdle(id)))
             {
                 _hasSkipped = true;
+                continue;
+            }
+
+            changed.Add(id);
+            if (isBeingDeleted)
+            {
+                Remove(id, stat);
+            }
+            else if (!TrimSome(id, stat, obsolete, ref trimmed))
+            {
+                (_cursor, _isAtEnd) = (before, false); // The next batch continues with this object.
+                break;
             }
         }
 
         return changed.Count;
+    }
+
+    private bool CanChange(ObjectId id) => !pg.Missing.Contains(id) && coordinator.CanTrim(id);
+
+    /// <param name="before">The position of the scan before this object.</param>
+    private void TrimQueued(ObjectId id, ObjectId? before)
+    {
+        (_isQueued, int count) = (false, 0);
+        if (!CanChange(id))
+        {
+            _hasSkipped = true;
+        }
+        else if (pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && FindObsoleteClones(id, ref count) is { Length: > 0 } obsolete)
+        {
+            _cursor = TrimSome(id, stat, obsolete, ref count) ? _cursor : before;
+        }
+
+        pg.WakeAt(pg.NowMs);
+    }
+
+    /// <param name="trimmed">Incremented by the number of clones removed.</param>
+    /// <returns>Whether these were all.</returns>
+    private bool TrimSome(ObjectId id, ObjectStat stat, ObjectId[] obsolete, ref int trimmed)
+    {
+        int taken = Math.Min(obsolete.Length, Math.Clamp(obsolete.Length / TrimDivisor, TrimBatchSize, MaxClones));
+        TrimClones(id, stat, obsolete[^taken..]);
+        trimmed += taken;
+        return taken == obsolete.Length;
     }
 
     /// <summary>Whether the object is a head or a clone of a live snapshot, in a namespace that is not being purged.</summary>

@@ -254,12 +254,11 @@ internal sealed class ErasureBackend : PoolBackend
     public ulong GetStoredBytes(ObjectId state, int shard) =>
         _pg.Catalog.TryStat(_pg.Id, state, out ObjectStat stat) ? Layout.GetShardBytes(shard, stat.Size) : 0;
 
-    public override ScrubEntry AddToDigest(ScrubEntry entry, ScrubRequest request, ulong offset, ReadOnlyMemory<byte> data)
+    public override ScrubEntry AddToDigest(ScrubEntry entry, ulong seed, ulong offset, ReadOnlyMemory<byte> data)
     {
         ulong bytes = Math.Min(ShardSignature.Bytes, GetStoredBytes(entry.Size));
         entry = entry.Signature.IsEmpty ? entry with { Signature = new byte[bytes] } : entry;
-        ShardSignature.Add(
-            MemoryMarshal.AsMemory(entry.Signature), ((ulong)_pg.Interval.Since.Value << 32) + request.Sequence, offset, data);
+        ShardSignature.Add(MemoryMarshal.AsMemory(entry.Signature), seed, offset, data);
         return entry;
     }
 

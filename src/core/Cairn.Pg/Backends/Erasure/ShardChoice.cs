@@ -26,12 +26,12 @@ internal static class ShardChoice
             return null;
         }
 
-        // A shard outside the up set is only useful if it has data.
+        // A shard outside the up set is only useful if it has data. It then serves until an empty successor has been backfilled.
         PeerId[] usable =
         [
             .. copies.Where(c => !c.Info.IsIncomplete && c.Info.IsContiguousWith(best.LogTail) && c.Info.LogTail <= best.LastUpdate)
                 .Where(c => !c.Info.IsEmpty || interval.Up.Contains(c.Osd))
-                .OrderBy(c => !interval.Up.Contains(c.Osd)).ThenBy(c => !interval.Acting.Contains(c.Osd))
+                .OrderBy(static c => c.Info.IsEmpty).ThenBy(c => !interval.Up.Contains(c.Osd)).ThenBy(c => !interval.Acting.Contains(c.Osd))
                 .ThenByDescending(static c => c.Info.LastUpdate).ThenBy(static c => c.Osd).Select(static c => c.Osd),
         ];
         ImmutableArray<PeerId> acting =
