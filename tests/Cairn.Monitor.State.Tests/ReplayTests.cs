@@ -51,7 +51,9 @@ public sealed class ReplayTests
         StringBuilder epochs = new();
         for (int seed = 1; seed <= 8; seed++)
         {
-            World world = World.WithOsds(8, perHost: 2, logFeatureLevel: level);
+            bool isErasure = level >= FeatureGates.ErasureCoding && seed % 2 == 0;
+            World world = World.WithOsds(8, perHost: 2, featureLevel: isErasure ? level : 0, logFeatureLevel: level);
+            _ = isErasure ? world.CreateErasurePool("p0", 2, 1) : world.CreatePool("p0", pgNum: 32);
             GenerateHistory(world, new Random(seed));
             RecordStates(world);
         }
@@ -98,7 +100,6 @@ public sealed class ReplayTests
 
     private static void GenerateHistory(World world, Random random)
     {
-        world.CreatePool("p0", pgNum: 32);
         ulong incarnation = 10;
         for (int i = 0; i < 60; i++)
         {

@@ -84,6 +84,9 @@ internal sealed class World
     public ChangeResult CreatePool(string name, int size = 3, uint pgNum = 8) =>
         Command(new Command { PoolCreate = new PoolCreate { Name = name, Size = size, PgNum = pgNum } });
 
+    public ChangeResult CreateErasurePool(string name, int k, int m) =>
+        Command(new Command { PoolCreate = new() { Name = name, Kind = PoolKind.Erasure, DataShards = (uint)k, Size = k + m, PgNum = 8 } });
+
     public ChangeResult MarkDown(int osd, DownCause cause = DownCause.ProcessGone) => Apply(new Change
     {
         OsdMarkDown = new OsdMarkDown { Osd = osd, UpFrom = Osd(osd).UpFrom.Value, Cause = cause },

@@ -55,9 +55,11 @@ public sealed class WritePlan
     public IReadOnlyList<ShardRange> Reads { get; }
 
     /// <param name="old">The content of each of <see cref="Reads"/>.</param>
+    /// <param name="allocate">Provides a buffer of the given length, with any content. The default is a new array.</param>
     /// <returns>For each of the k + m shards, its changes, which do not overlap.</returns>
-    public List<RangeWrite>[] Encode(IReadOnlyList<ReadOnlyMemory<byte>> old)
+    public List<RangeWrite>[] Encode(IReadOnlyList<ReadOnlyMemory<byte>> old, Func<int, Memory<byte>>? allocate = null)
     {
+        allocate ??= static length => new byte[length];
         List<RangeWrite>[] result = [.. Enumerable.Range(0, _code.Shards).Select(shard => new List<RangeWrite>(
             (shard < _code.DataShards ? _shards[shard].Changed.SelectMany(r => r.Except(_shards[shard].Written)) : _zeroed)
             .Select(static range => new RangeWrite(range, default))))];
@@ -65,9 +67,9 @@ public sealed class WritePlan
         {
             int[] shards = [.. _updatesParity ? GetChangedShards(range) : Enumerable.Range(0, _code.DataShards)];
             int[] parityShards = [.. Enumerable.Range(_code.DataShards, _code.ParityShards)];
-            ReadOnlyMemory<byte> LoadOld(int shard) => Load(shard, range, old);
-            ReadOnlyMemory<byte>[] data = [.. shards.Select(shard => ApplyWrites(shard, range, Load(shard, range, old)))];
-            Memory<byte>[] parity = [.. parityShards.Select(_ => GC.AllocateUninitializedArray<byte>(range.Length).AsMemory())];
+            ReadOnlyMemory<byte> LoadOld(int shard) => Load(shard, range, old, allocate);
+            ReadOnlyMemory<byte>[] data = [.. shards.Select(shard => ApplyWrites(shard, range, Load(shard, range, old, allocate)))];
+            Memory<byte>[] parity = [.. parityShards.Select(_ => allocate(range.Length))];
             (_updatesParity ? _code.GetParityUpdater(shards) : _code.Encoder).Apply(
                 _updatesParity ? [.. shards.Select(LoadOld), .. data, .. parityShards.Select(LoadOld)] : data, parity);
             foreach ((int shard, ReadOnlyMemory<byte> bytes) in shards.Zip(data))
@@ -102,27 +104,32 @@ public sealed class WritePlan
     private IEnumerable<int> GetChangedShards(ByteRange range) =>
         Enumerable.Range(0, _code.DataShards).Where(shard => _shards[shard].Changed.Exists(r => !r.Intersect(range).IsEmpty));
 
-    /// <summary>Returns a new buffer with what has been read of a range, and zeroes elsewhere.</summary>
-    private byte[] Load(int shard, ByteRange range, IReadOnlyList<ReadOnlyMemory<byte>> old)
+    /// <summary>Returns a new buffer with what has been read of a range, and zeroes wherever else no write will go.</summary>
+    private Memory<byte> Load(int shard, ByteRange range, IReadOnlyList<ReadOnlyMemory<byte>> old, Func<int, Memory<byte>> allocate)
     {
-        byte[] bytes = new byte[range.Length];
+        Memory<byte> bytes = allocate(range.Length);
+        if (_updatesParity || range.Except(_shards[shard].Written).Any())
+        {
+            bytes.Span.Clear();
+        }
+
         for (int i = 0; i < Reads.Count; i++)
         {
             if (Reads[i].Shard == shard && !Reads[i].Range.Intersect(range).IsEmpty)
             {
-                old[i].CopyTo(bytes.AsMemory((int)(Reads[i].Range.From - range.From)));
+                old[i].CopyTo(bytes[(int)(Reads[i].Range.From - range.From)..]);
             }
         }
 
         return bytes;
     }
 
-    private ReadOnlyMemory<byte> ApplyWrites(int shard, ByteRange range, byte[] bytes)
+    private ReadOnlyMemory<byte> ApplyWrites(int shard, ByteRange range, Memory<byte> bytes)
     {
         foreach (RangeWrite write in _writes)
         {
             ByteRange part = _layout.ToShard(shard, write.Range).Intersect(range);
-            Span<byte> target = part.IsEmpty ? [] : bytes.AsSpan((int)(part.From - range.From), part.Length);
+            Span<byte> target = part.IsEmpty ? [] : bytes.Span.Slice((int)(part.From - range.From), part.Length);
             if (write.Bytes.IsEmpty)
             {
                 target.Clear();

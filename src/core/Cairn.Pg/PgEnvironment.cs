@@ -20,4 +20,10 @@ public sealed record PgEnvironment(OsdId Whoami, IObjectCatalog Catalog, PgMappe
 
     /// <summary>Returns roughly how many PGs the OSD has. They share the memory budget for logs.</summary>
     public Func<int> PgCount { get; init; } = static () => 1;
+
+    /// <summary>
+    /// Takes a client operation's connection token and a length, and returns a buffer with any content. The shell may reuse it once the
+    /// operation has been answered or dropped.
+    /// </summary>
+    public Func<long, int, Memory<byte>> Allocate { get; init; } = static (_, length) => new byte[length];
 }

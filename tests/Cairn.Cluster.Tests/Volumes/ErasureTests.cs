@@ -70,21 +70,31 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
         await Cluster.CairnAsync("scrub", "--deep", "vms");
     }
 
-    [Fact]
-    public async Task A_read_returns_the_right_data_despite_a_corrupt_shard_and_repairs_it()
+    [Theory]
+    [InlineData(0)] // The primary's own.
+    [InlineData(1)]
+    public async Task A_read_returns_the_right_data_despite_a_corrupt_shard_and_repairs_it(int shard)
     {
-        await using CairnClient client = await Cluster.ConnectAsync();
-        PoolContext pool = await client.OpenPoolAsync("vms");
-        byte[] data = new byte[1 << 20];
-        new Random(1).NextBytes(data);
-        await pool.WriteFullAsync("rotten", data);
-        using JsonDocument map = JsonDocument.Parse(await Cluster.CairnAsync("osd", "map", "vms", "rotten", "--format", "json"));
+        (string name, string file) = ($"rotten{shard}", Path.Combine(Cluster.DataDirectory, "rotten"));
+        byte[] data = new byte[2 << 20];
+        new Random(shard).NextBytes(data);
+        await File.WriteAllBytesAsync(file, data);
+        await Cluster.CairnAsync("put", "-p", "vms", file, name);
+        for (int i = 0; i < 15; i++)
+        {
+            await Cluster.CairnAsync("get", "-p", "vms", name, file); // Some reads fill the page cache, which later ones may send from.
+        }
+
+        using JsonDocument map = JsonDocument.Parse(await Cluster.CairnAsync("osd", "map", "vms", name, "--format", "json"));
         int[] acting = [.. map.RootElement.GetProperty("acting").EnumerateArray().Select(static osd => osd.GetInt32())];
+        await ScrubTests.CorruptAsync(Path.Combine(Cluster.DataDirectory, $"osd.{acting[shard]}"), data[(shard << 14)..][..4096]);
 
-        await ScrubTests.CorruptAsync(Path.Combine(Cluster.DataDirectory, $"osd.{acting[1]}"), data[(16 << 10)..(20 << 10)]);
+        await Cluster.CairnAsync("get", "-p", "vms", name, file);
 
-        Assert.Equal(data, await pool.ReadAsync("rotten"));
-        await ClusterWaits.WaitForLogAsync(Path.Combine(Cluster.DataDirectory, "log", $"osd.{acting[0]}.log"), "checksum mismatch");
+        Assert.Equal(data, await File.ReadAllBytesAsync(file));
+        string log = Path.Combine(Cluster.DataDirectory, "log", $"osd.{acting[0]}.log");
+        await ClusterWaits.WaitForLogAsync(log, name);
+        Assert.DoesNotContain("[INTERNAL]", await File.ReadAllTextAsync(log), StringComparison.Ordinal);
         await Hang.UntilAsync(async () => (await Cluster.TryCairnAsync("scrub", "--deep", "vms")).ExitCode == 0);
     }
 

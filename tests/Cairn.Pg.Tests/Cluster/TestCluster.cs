@@ -49,7 +49,8 @@ internal sealed class TestCluster
         {
             Id = PoolId, Name = "p", Size = 3, MinSize = minSize, PgNum = 1, PgpNum = 1, CrushRule = 0, CreatedIn = new Epoch(2),
         };
-        pool = dataShards == 0 ? pool : pool with { Type = PoolType.Erasure, Size = up.Length, DataShards = dataShards, StripeUnitBytes = 4 };
+        pool = dataShards == 0 ? pool
+            : pool with { Type = PoolType.Erasure, Size = up.Length, DataShards = dataShards, StripeUnitBytes = 4 };
         var states = Enumerable.Range(0, osds).Select(
             _ => (OsdState?)new OsdState { Uuid = Guid.Empty, Up = true, UpFrom = new Epoch(1), Weight = OsdState.FullWeight });
         _maps.Add(new OsdMap { Fsid = Guid.Empty, Crush = new CrushMap(), Epoch = new Epoch(1), Osds = [.. states] });

@@ -50,7 +50,10 @@ public sealed class SimOsdProcess
         _drift = random.NextInRange(-DriftMaxPerMille, DriftMaxPerMille);
         _startUs = simCluster.Events.NowUs;
         IsOlderRelease = simCluster.Options.OlderReleaseShare > 0 && random.NextBool(simCluster.Options.OlderReleaseShare);
-        Environment = new PgEnvironment(simOsd.Id, simOsd.Disk.Store, simCluster.PlacementCache.Map, simCluster.Options.Pg);
+        Environment = new PgEnvironment(simOsd.Id, simOsd.Disk.Store, simCluster.PlacementCache.Map, simCluster.Options.Pg)
+        {
+            Allocate = static (_, length) => Enumerable.Repeat((byte)0xA5, length).ToArray(), // Pooled buffers are not cleared.
+        };
         _progress = new PgShardTracker(simCluster.Options.ShardCount);
         _shards =
             [.. Enumerable.Range(0, _progress.Count).Select(i => new SimShard(simCluster, simOsd, this, _progress, i, random.Fork()))];

@@ -92,7 +92,8 @@ internal abstract class PoolBackend
 
     /// <summary>Reads ranges of a head or clone for a client.</summary>
     /// <param name="callback">As for <see cref="Gather"/>. It also receives the data.</param>
-    public abstract void Read(ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback);
+    public abstract void Read(
+        WaitingOp op, ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback);
 
     /// <summary>Translates an operation's changes into those of each shard, or returns null if all copies get the same.</summary>
     public virtual StoreTransaction[]? Encode(WaitingOp op, StoreTransaction changes) => null;

@@ -3,6 +3,7 @@ using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Info;
+using Cairn.Pg.Locking;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Ops;
@@ -72,7 +73,8 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         return !isDegraded || (!isAnyOlder && completeCopies >= Math.Max(2, pg.Pool.MinSize));
     }
 
-    public override void Read(ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
+    public override void Read(
+        WaitingOp op, ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
     {
         var data = new ReadOnlyMemory<byte>[extents.Count];
         int left = data.Length;

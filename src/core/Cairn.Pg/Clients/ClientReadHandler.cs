@@ -63,7 +63,7 @@ internal sealed class ClientReadHandler(
         else if (outcome.NeedsData)
         {
             uint failuresBeforeRead = BeginRead(op, lockState);
-            fetcher.Fetch(target, outcome, (error, data) => OnFetched(op, id, lockState, failuresBeforeRead, error, data));
+            fetcher.Fetch(op, target, outcome, (error, data) => OnFetched(op, id, lockState, failuresBeforeRead, error, data));
         }
         else
         {

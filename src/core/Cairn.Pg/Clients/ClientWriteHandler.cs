@@ -81,7 +81,7 @@ internal sealed class ClientWriteHandler(
         if (outcome.NeedsData)
         {
             lockState.Exclusive = op;
-            fetcher.Fetch(id, outcome, (error, data) => OnFetched(op, id, lockState, error, data));
+            fetcher.Fetch(op, id, outcome, (error, data) => OnFetched(op, id, lockState, error, data));
             return true;
         }
 

@@ -30,6 +30,9 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
 
     public RefCountedBuffer? Buffer { get; set; }
 
+    /// <summary>The buffers that the PG has allocated for this request.</summary>
+    public List<RefCountedBuffer?>? Allocated { get; set; }
+
     /// <summary>Describes the request for <c>cairn osd ops</c>.</summary>
     public ListOpsReply.Types.Op Describe(string state, long nowMs) => new()
     {

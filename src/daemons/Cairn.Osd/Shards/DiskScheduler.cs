@@ -149,7 +149,8 @@ internal sealed class DiskScheduler(ShardServices services, Shard shard, InFligh
     private void StartRead(PgId pg, ReadData read)
     {
         _inFlight++;
-        _ = ReadAsync(pg, read, isForSend: UseZeroCopyReads && read.Purpose == ReadPurpose.Client);
+        // A shard's data is copied before it is sent, so the client could not verify it.
+        _ = ReadAsync(pg, read, isForSend: UseZeroCopyReads && read.Purpose == ReadPurpose.Client && !pg.Shard.IsValid);
     }
 
     private async Task ReadAsync(PgId pg, ReadData read, bool isForSend)

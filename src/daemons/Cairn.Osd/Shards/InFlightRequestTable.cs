@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Cairn.Maps;
+using Cairn.Messaging.DataPlane;
 using Cairn.Objects;
 
 namespace Cairn.Osd.Shards;
@@ -9,6 +10,9 @@ namespace Cairn.Osd.Shards;
 /// </summary>
 internal sealed class InFlightRequestTable(BufferRegistry buffers)
 {
+    /// <summary>Smaller arrays are cheap for the garbage collector.</summary>
+    private const int MinPooledBytes = 16 << 10;
+
     private readonly Dictionary<long, ClientRequest> _requests = [];
     private long _lastToken;
 
@@ -24,9 +28,23 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers)
 
     public bool TryRemove(long token, [NotNullWhen(true)] out ClientRequest? request) => _requests.Remove(token, out request);
 
+    /// <inheritdoc cref="Pg.PgEnvironment.Allocate"/>
+    public Memory<byte> Allocate(long token, int length)
+    {
+        if (length < MinPooledBytes || !_requests.TryGetValue(token, out ClientRequest? request))
+        {
+            return GC.AllocateUninitializedArray<byte>(length);
+        }
+
+        PooledBuffer buffer = PooledBuffer.Rent(length, out Memory<byte> memory);
+        (request.Allocated ??= []).Add(buffers.Register(memory, buffer));
+        return memory;
+    }
+
     /// <summary>Releases the data of a request whose reply has been sent.</summary>
     public void Release(ClientRequest request)
     {
+        request.Allocated?.ForEach(buffers.Unregister);
         if (request.Buffer is { } buffer)
         {
             buffers.Unregister(buffer);

@@ -69,12 +69,12 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         _onFatalError = onFatalError;
         _wake = services.Clock.Time.CreateTimer(
             _ => Post(TickWorkItem.ExpiredTimers), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        _environment = services.CreatePgEnvironment();
+        var requestTable = new InFlightRequestTable(_buffers);
+        _environment = services.CreatePgEnvironment() with { Allocate = requestTable.Allocate };
         _pgs = new PgRegistry<PgHost>(
             _environment, services.Shards.Progress, number, services.Maps.Find, static group => new PgHost(group));
         OpCounters = new OpCounters(services.Clock.MonotonicMs);
         Tracer = new ShardTracer(services);
-        var requestTable = new InFlightRequestTable(_buffers);
         var space = new ShardSpaceTracker(services, _pgs);
         _disk = new DiskScheduler(services, this, requestTable, onFatalError);
         _prefetching = new PrefetchQueue(services.Store, this);

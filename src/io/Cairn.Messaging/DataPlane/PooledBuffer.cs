@@ -56,6 +56,14 @@ public sealed class PooledBuffer : IDisposable
 
     internal Memory<byte> Writable => new(_array, _start, Length);
 
+    /// <summary>Rents a buffer with any content, for the caller to fill.</summary>
+    public static PooledBuffer Rent(int length, out Memory<byte> memory)
+    {
+        PooledBuffer buffer = BufferPool.Shared.Rent(length, null);
+        memory = buffer.Writable;
+        return buffer;
+    }
+
     /// <summary>Copies the bytes into a new buffer once the budget allows it.</summary>
     public static async ValueTask<PooledBuffer> CopyAsync(
         ReadOnlyMemory<byte> bytes, ClientReceiveBudget share, CancellationToken cancellationToken)

@@ -167,7 +167,7 @@ internal sealed class ErasureBackend : PoolBackend
     {
         ObjectStat? head = _pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) ? stat : null;
         op.BackendState = _executing = op.BackendState is ShardedOp earlier && earlier.Head == head ? earlier
-            : new ShardedOp(this, id, head);
+            : new ShardedOp(this, id, head, length => _pg.Environment.Allocate(op.ConnectionToken, length));
         _executing.BeginExecution();
     }
 
@@ -176,8 +176,10 @@ internal sealed class ErasureBackend : PoolBackend
 
     public override void Gather(WaitingOp op, Action<string?> callback) => ((ShardedOp)op.BackendState!).Gather(callback);
 
-    public override void Read(ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
+    public override void Read(
+        WaitingOp op, ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
     {
+        Func<int, Memory<byte>> allocate = ((ShardedOp)op.BackendState!).Allocate;
         ByteRange[] wanted = [.. extents.Select(static e => new ByteRange(e.Offset, e.Offset + e.Length))];
         ShardRange[] ranges =
         [
@@ -185,24 +187,23 @@ internal sealed class ErasureBackend : PoolBackend
                from range in ByteRange.Merge(wanted.Select(r => Layout.ToShard(shard, r)))
                select new ShardRange(shard, range),
         ];
-        ReadOnlyMemory<byte> Assemble(ByteRange extent, ReadOnlyMemory<byte>[] data)
+        Memory<byte>[] buffers = Array.ConvertAll(wanted, r => allocate(r.Length));
+        void Scatter(ShardRange read, ReadOnlySpan<byte> data)
         {
-            byte[] bytes = GC.AllocateUninitializedArray<byte>(extent.Length);
-            foreach (((int shard, ByteRange range), ReadOnlyMemory<byte> read) in ranges.Zip(data))
+            foreach ((ByteRange extent, Memory<byte> buffer) in wanted.Zip(buffers))
             {
-                if (Layout.ToShard(shard, extent).Intersect(range) is { IsEmpty: false } part)
+                if (Layout.ToShard(read.Shard, extent).Intersect(read.Range) is { IsEmpty: false } part)
                 {
-                    Layout.CopyToObject(shard, part.From, read.Span.Slice((int)(part.From - range.From), part.Length), extent.From, bytes);
+                    Layout.CopyToObject(
+                        read.Shard, part.From, data.Slice((int)(part.From - read.Range.From), part.Length), extent.From, buffer.Span);
                 }
             }
-
-            return bytes;
         }
 
         _pg.Catalog.TryStat(_pg.Id, state.HeadId, out ObjectStat head);
         StartGather(
-            new GatherRequest(state, head.Version, ranges, []),
-            result => callback(result.Error, result.Error is null ? Array.ConvertAll(wanted, r => Assemble(r, result.Data)) : []));
+            new GatherRequest(state, head.Version, ranges, []) { Allocate = allocate, Sink = Scatter },
+            result => callback(result.Error, result.Error is null ? [.. buffers.Select(static b => (ReadOnlyMemory<byte>)b)] : []));
     }
 
     public override StoreTransaction[]? Encode(WaitingOp op, StoreTransaction changes) =>

@@ -10,7 +10,14 @@ namespace Cairn.Pg.Backends.Erasure;
 /// <param name="Ranges">The ranges to read. Those of one shard are in order, and do not overlap.</param>
 /// <param name="Queries">The extents to list on every data shard.</param>
 internal sealed record GatherRequest(
-    ObjectId State, Eversion Version, IReadOnlyList<ShardRange> Ranges, IReadOnlyList<ExtentQuery> Queries, bool IsRecovery = false);
+    ObjectId State, Eversion Version, IReadOnlyList<ShardRange> Ranges, IReadOnlyList<ExtentQuery> Queries, bool IsRecovery = false)
+{
+    /// <summary>Provides the buffers for the result.</summary>
+    public Func<int, Memory<byte>> Allocate { get; init; } = static length => GC.AllocateUninitializedArray<byte>(length);
+
+    /// <summary>If set, it receives each range instead of the result, at least once. That saves a copy unless data is decoded.</summary>
+    public Action<ShardRange, ReadOnlySpan<byte>>? Sink { get; init; }
+}
 
 /// <param name="Error">Null on success.</param>
 /// <param name="Data">The content of each range.</param>
@@ -88,13 +95,28 @@ internal sealed class ShardGather(
             _reads.RemoveAll(r => r.Copy == read.Copy);
             candidates.Remove(read.Copy);
         }
+        else if (request.Sink is { } sink && !read.IsForDecoding)
+        {
+            foreach (ShardRange range in request.Ranges.Where(r => r.Shard == read.Shard))
+            {
+                sink(range, Slice(read.Ranges, reply.Data, range.Range).Span);
+            }
+
+            read.Reply = reply with { Data = default };
+        }
         else
         {
-            read.Reply = reply with { Data = reply.Data.ToArray() };
+            Memory<byte> copy = request.Allocate(reply.Data.Length);
+            reply.Data.CopyTo(copy);
+            read.Reply = reply with { Data = copy };
         }
 
         Advance();
     }
+
+    /// <param name="data">The content of <paramref name="ranges"/>, concatenated. One of them includes the wanted range.</param>
+    private static ReadOnlyMemory<byte> Slice(List<ByteRange> ranges, ReadOnlyMemory<byte> data, ByteRange wanted) =>
+        data.Slice(ranges.Sum(r => r.Intersect(new ByteRange(0, wanted.From)).Length), wanted.Length);
 
     private void Advance()
     {
@@ -155,22 +177,23 @@ internal sealed class ShardGather(
         int[] absent = Array.FindAll(_wanted, shard => !reads.Exists(r => r.Shard == shard));
         if (absent.Length > 0 && request.Ranges.Count > 0)
         {
-            Memory<byte>[] decoded = [.. absent.Select(_ => GC.AllocateUninitializedArray<byte>(shards[0].Data.Length).AsMemory())];
+            Memory<byte>[] decoded = [.. absent.Select(_ => request.Allocate(shards[0].Data.Length))];
             backend.Code.GetDecoder([.. shards.Select(static s => s.Shard)], absent).Apply([.. shards.Select(static s => s.Data)], decoded);
             shards.AddRange(absent.Select((shard, i) => (shard, _decodedRanges!, (ReadOnlyMemory<byte>)decoded[i])));
         }
 
-        ReadOnlyMemory<byte> Slice(ShardRange wanted)
+        ReadOnlyMemory<byte> GetData(ShardRange wanted) =>
+            shards.Where(s => s.Shard == wanted.Shard).Select(s => Slice(s.Ranges, s.Data, wanted.Range)).First();
+        foreach (ShardRange range in request.Sink is not null && reads is [{ IsForDecoding: true }, ..] ? request.Ranges : [])
         {
-            (_, List<ByteRange> ranges, ReadOnlyMemory<byte> data) = shards.Find(s => s.Shard == wanted.Shard);
-            return data.Slice(ranges.Sum(r => r.Intersect(new ByteRange(0, wanted.Range.From)).Length), wanted.Range.Length);
+            request.Sink!(range, GetData(range).Span);
         }
 
         // Where k shards are empty or unchanged, all are. Their union therefore includes the extents of any other shard.
         List<ByteRange> GetExtents(int query, int shard) => ByteRange.Merge(reads.Where(r => r.Shard == shard || absent.Contains(shard))
             .SelectMany(r => r.Reply!.Extents[query]).Select(static r => new ByteRange(r.From, r.To)));
         Finish(new GatherResult(
-            null, [.. request.Ranges.Select(Slice)],
+            null, request.Sink is null ? [.. request.Ranges.Select(GetData)] : [],
             [.. request.Queries.Select((_, query) => Array.ConvertAll(_wanted, shard => GetExtents(query, shard)))]));
     }
 

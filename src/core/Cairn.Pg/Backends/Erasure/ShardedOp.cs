@@ -9,7 +9,7 @@ namespace Cairn.Pg.Backends.Erasure;
 /// first for extents, then for the data that its steps read, and last for the old data that the new parity depends on.
 /// </summary>
 /// <param name="head">The object's head, which is the same for all executions.</param>
-internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat? head)
+internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat? head, Func<int, Memory<byte>> allocate)
 {
     /// <summary>This bounds the size of a reply if an object has thousands of clones.</summary>
     private const int MaxQueries = 32;
@@ -20,6 +20,9 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
     private ReadOnlyMemory<byte>[]? _old;
 
     public ObjectStat? Head => head;
+
+    /// <inheritdoc cref="PgEnvironment.Allocate"/>
+    public Func<int, Memory<byte>> Allocate => allocate;
 
     public void BeginExecution() => _unanswered.Clear();
 
@@ -44,7 +47,7 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
     public void Gather(Action<string?> callback)
     {
         ExtentQuery[] queries = [.. _unanswered];
-        backend.StartGather(new GatherRequest(id, head!.Value.Version, _plan?.Reads ?? [], queries), result =>
+        backend.StartGather(new GatherRequest(id, head!.Value.Version, _plan?.Reads ?? [], queries) { Allocate = allocate }, result =>
         {
             _old = result.Error is null && queries.Length == 0 ? result.Data : null;
             foreach ((ExtentQuery query, List<ByteRange>[] shards) in queries.Zip(result.Extents))
@@ -62,7 +65,7 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
     public StoreTransaction[] Encode(StoreTransaction changes)
     {
         (ulong oldSize, ulong size, _) = ListWrites(changes);
-        return Array.ConvertAll(_plan!.Encode(_old ?? []), writes =>
+        return Array.ConvertAll(_plan!.Encode(_old ?? [], allocate), writes =>
         {
             StoreTransaction shard = new();
             foreach (StoreOp op in changes.Ops.Where(static op => op is not (WriteData or ZeroData or TruncateData { Size: > 0 })))
