@@ -30,17 +30,16 @@ public static class ShardSignature
     }
 
     /// <summary>Whether shards, or their signatures, belong to one codeword. Any k or fewer do.</summary>
-    /// <param name="shards">Buffers of the same length, by the number of their shard.</param>
+    /// <param name="shards">Buffers of the same length, by the number of their shard, which may be repeated.</param>
     public static bool AreConsistent(ReedSolomon code, IReadOnlyList<(int Shard, ReadOnlyMemory<byte> Bytes)> shards)
     {
-        (int Shard, ReadOnlyMemory<byte> Bytes)[] sources = [.. shards.Take(code.DataShards)], others = [.. shards.Skip(code.DataShards)];
-        Memory<byte>[] expected = [.. others.Select(static s => new byte[s.Bytes.Length].AsMemory())];
-        if (others.Length > 0)
+        (int Shard, ReadOnlyMemory<byte> Bytes)[] sources = [.. shards.DistinctBy(static s => s.Shard).Take(code.DataShards)];
+        return sources.Length < code.DataShards || shards.Except(sources).All(other =>
         {
-            code.GetDecoder([.. sources.Select(static s => s.Shard)], [.. others.Select(static s => s.Shard)])
-                .Apply([.. sources.Select(static s => s.Bytes)], expected);
-        }
-
-        return others.Zip(expected).All(static pair => pair.First.Bytes.Span.SequenceEqual(pair.Second.Span));
+            Memory<byte> expected = new byte[other.Bytes.Length];
+            code.GetDecoder([.. sources.Select(static s => s.Shard)], [other.Shard])
+                .Apply([.. sources.Select(static s => s.Bytes)], [expected]);
+            return other.Bytes.Span.SequenceEqual(expected.Span);
+        });
     }
 }

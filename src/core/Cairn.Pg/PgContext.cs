@@ -137,7 +137,7 @@ internal abstract class PgContext
 
     public bool IsActive => State is Active;
 
-    public bool HasMinSize => Interval.ActingCount >= Pool.MinSize;
+    public bool HasMinSize => Interval.ActingCount - Interval.ColocatedShards >= Pool.MinSize;
 
     /// <summary>Whether the PG has as many complete replicas as the pool's size, so that its past intervals no longer matter.</summary>
     public bool IsClean { get; set; }

@@ -43,6 +43,59 @@ public sealed class ErasureTests
     }
 
     [Fact]
+    public void An_OSD_does_not_serve_a_second_shard_while_another_one_can()
+    {
+        _cluster.AdvanceMap([1, int.MaxValue, 2, 3]);
+        _cluster.RunFor(30_000);
+        Scrub(repair: false);
+
+        Assert.Equal([0, 1, 2, 3], Stats.Acting.Select(static o => o.Value));
+        Assert.Equal(("active+clean+remapped", 0), (Stats.State, Stats.ScrubErrors));
+    }
+
+    [Fact]
+    public void Two_shards_on_one_OSD_count_as_one_for_min_size()
+    {
+        _cluster.Down(0, 1, int.MaxValue, 2, 3);
+        _cluster.RunFor(30_000);
+        Assert.Equal([1, 1, 2, 3], Stats.Acting.Select(static o => o.Value));
+        Assert.Equal("active+undersized+remapped", Stats.State);
+
+        _cluster.Down(3, 1, int.MaxValue, 2, int.MaxValue);
+        _cluster.RunFor(30_000);
+        Assert.EndsWith("peered", Stats.State, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Two_shards_on_one_OSD_share_a_reservation_because_it_may_have_only_one()
+    {
+        HashSet<PgId> asked = [];
+        _cluster.MessageFilter = (_, _, message) =>
+        {
+            asked.UnionWith(message is ReserveRequest ? [message.Pg] : []);
+            return true;
+        };
+        _cluster.Down([2, 3], [0, 1, 4, 4]);
+        _cluster.RunFor(30_000);
+
+        Assert.Equal(0, Stats.Degraded);
+        Assert.Single(asked);
+    }
+
+    [Fact]
+    public void An_inactive_PG_reports_which_OSDs_last_had_its_missing_shards()
+    {
+        _cluster.Down(3, 0, 1, 2, int.MaxValue);
+        _cluster.RunFor(30_000);
+        _cluster.Write("a", "newer");
+        _cluster.Down([1, 2], [0, int.MaxValue, int.MaxValue, int.MaxValue]);
+        _cluster.Up(3, 0, int.MaxValue, int.MaxValue, 3);
+        _cluster.RunFor(30_000);
+
+        Assert.Equal("osd.1(1) osd.2(2) osd.3(3)", string.Join(' ', Stats.MissingShards));
+    }
+
+    [Fact]
     public void Clones_are_trimmed_although_their_object_is_never_idle()
     {
         ulong snapshot = _cluster.CreateSnapshot();

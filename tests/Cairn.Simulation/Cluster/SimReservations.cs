@@ -11,7 +11,7 @@ public sealed class SimReservations(SimCluster simCluster, SimOsdProcess process
     private readonly Dictionary<ReservationKind, Reserver> _reservers = new()
     {
         [ReservationKind.Local] = new Reserver(maxSlots: 2),
-        [ReservationKind.Remote] = new Reserver(maxSlots: 2),
+        [ReservationKind.Remote] = new Reserver(maxSlots: simCluster.Options.DataShards > 0 ? 1 : 2), // An OSD can have two shards.
         [ReservationKind.Scrub] = new Reserver(maxSlots: 1),
         [ReservationKind.Removal] = new Reserver(maxSlots: 1),
     };

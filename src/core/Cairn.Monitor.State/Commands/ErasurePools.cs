@@ -32,7 +32,7 @@ internal static class ErasurePools
                 + $"and 1 to {MaxParityShards} parity shards")
         : GetUnitBytes(command) is var unit
             && (!BitOperations.IsPow2(unit) || unit > MaxUnitBytes || (unit < MinUnitBytes && !command.Force))
-            ? ChangeResult.Invalid($"the stripe unit must be a power of two from 4 KiB to 1 MiB, not {command.StripeUnitBytes} bytes")
+            ? ChangeResult.Invalid("the stripe unit must be a power of two from 4 KiB to 1 MiB")
         : command is { CrushRule.Length: > 0, FailureDomain.Length: > 0 }
             ? ChangeResult.Invalid("specify either a CRUSH rule or a failure domain")
         : NamespaceValidator.CheckFeatureSupport(
@@ -41,7 +41,7 @@ internal static class ErasurePools
     /// <summary>A replicated rule shifts the later OSDs when one fails, so all of their shards would have to move.</summary>
     public static ChangeResult? CheckRule(CrushRule rule) => rule.Type == CrushRuleType.Erasure
         ? null
-        : ChangeResult.Invalid($"CRUSH rule '{rule.Name}' is for replicated pools; create one with 'cairn crush rule create-erasure'");
+        : ChangeResult.Invalid($"CRUSH rule '{rule.Name}' is for replicated pools; use 'cairn osd crush rule create-erasure'");
 
     public static CrushMap EnsureRule(Draft draft, PoolCreate command)
     {

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Stats;
 
@@ -117,8 +118,12 @@ internal static class PgHealth
         string acting = string.Join(",", view.Mapping.Acting.Select(o => o.IsValid ? o.Value.ToString(CultureInfo.InvariantCulture) : "-"));
         string blocked =
             view.Stat is { BlockedBy.Count: > 0 } stat ? $", blocked by {string.Join(",", stat.BlockedBy.Select(o => $"osd.{o}"))}" : "";
-        string holes = string.Join(",", view.Mapping.Acting.Index().Where(static o => !o.Item.IsValid).Select(static o => o.Index));
-        return $"pg {view.Pg} is {view.State}, acting [{acting}]{(holes.Length > 0 ? $", missing shard(s) {holes}" : "")}{blocked}"
-            + (view.States.HasFlag(PgStates.Down) ? $"; start the OSDs that block it, or see 'cairn pg query {view.Pg}'" : "");
+        string missing = string.Join(", ", view.Stat is { MissingShards.Count: > 0 } inactive
+            ? inactive.MissingShards.OrderBy(static s => s.Key)
+                .Select(static s => new OsdId(s.Value) is { IsValid: true } osd ? $"{s.Key} (last on {osd})" : $"{s.Key}")
+            : view.Mapping.Acting.Index().Where(static o => !o.Item.IsValid).Select(static o => $"{o.Index}"));
+        bool needsOsds = (view.States & (PgStates.Down | PgStates.Incomplete)) != 0;
+        return $"pg {view.Pg} is {view.State}, acting [{acting}]{(missing.Length > 0 ? $", missing shard(s) {missing}" : "")}{blocked}"
+            + (needsOsds ? $"; start the OSDs that had it, which 'cairn pg query {view.Pg}' lists" : "");
     }
 }

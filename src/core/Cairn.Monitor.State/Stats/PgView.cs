@@ -14,7 +14,7 @@ public sealed record PgView(PgId Pg, PgStat? Stat, string State, PgStates States
     /// </summary>
     public IEnumerable<OsdId> CompleteReplicas => Stat is not { CompleteReplicas.Count: > 0 } stat
         ? States.HasFlag(PgStates.Clean) ? Mapping.Acting : []
-        : Mapping.Acting.Where(o => stat.CompleteReplicas.Contains(o.Value));
+        : Mapping.Acting.Where(o => stat.CompleteReplicas.Contains(o.Value)).Distinct(); // An OSD can have two shards.
 
     /// <summary>Returns the report with the state to show, or a placeholder if the PG has not been reported.</summary>
     public PgStat ToStat()

@@ -82,6 +82,9 @@ public sealed record PgStats
     /// <summary>The OSDs that block peering, for <c>pg query</c> and health checks.</summary>
     public ImmutableArray<OsdId> BlockedBy { get; init; } = [];
 
+    /// <summary>The shards that keep an erasure-coded PG from peering, each with the OSD that last had it, if that is known.</summary>
+    public ImmutableArray<PeerId> MissingShards { get; init; } = [];
+
     public long ReadOps { get; init; }
 
     public long WriteOps { get; init; }

@@ -21,6 +21,10 @@ public sealed record Interval(Epoch Since, ImmutableArray<PeerId> Up, PeerId UpP
         }
     }
 
+    /// <summary>How many more shards than one the acting set loses if the OSD with the most of them fails. It is normally 0.</summary>
+    public int ColocatedShards { get; } =
+        Primary.Shard.IsValid ? Acting.Where(static p => p.IsValid).CountBy(static p => p.Osd).Max(static c => c.Value) - 1 : 0;
+
     public ImmutableArray<OsdId> UpOsds => [.. Up.Select(static p => p.Osd)];
 
     public ImmutableArray<OsdId> ActingOsds => [.. Acting.Select(static p => p.Osd)];

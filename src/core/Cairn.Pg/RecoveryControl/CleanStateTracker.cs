@@ -87,5 +87,5 @@ internal sealed class CleanStateTracker(
         writeReplicator.IsAwaitedVersionCommitted
         && pg.Missing.IsEmpty && !backfills.IsNeeded
         && pg.Replicas.All(o => pg.Peers[o].Missing is { IsEmpty: true })
-        && pg.Interval.ActingCount == pg.Pool.Size;
+        && pg.Interval.ActingCount - pg.Interval.ColocatedShards == pg.Pool.Size;
 }

@@ -209,6 +209,8 @@ internal sealed class RecoveryCoordinator
         }
     }
 
+    public bool IsUndersized => _pg.Interval.ActingCount - _pg.Interval.ColocatedShards < _pg.Pool.Size;
+
     private bool IsAnyFull => _pg.Fullness == StoreFullness.Full || _writeReplicator.IsReplicaFull;
 
     private void DeferUntilNotFull()
@@ -239,7 +241,7 @@ internal sealed class RecoveryCoordinator
         if (_backfills.IsNeeded)
         {
             bool held = paused || _pg.Map.Flags.HasFlag(OsdMapFlags.NoBackfill)
-                || (_pg.Map.Flags.HasFlag(OsdMapFlags.NoRebalance) && _pg.Interval.ActingCount >= _pg.Pool.Size);
+                || (_pg.Map.Flags.HasFlag(OsdMapFlags.NoRebalance) && !IsUndersized);
             return held ? RecoveryPhase.None : RecoveryPhase.Backfill;
         }
 
@@ -252,7 +254,7 @@ internal sealed class RecoveryCoordinator
         int priority = IsForced ? ReservationPriority.Forced
             : !_pg.HasMinSize ? ReservationPriority.Inactive
             : !isBackfill ? ReservationPriority.Recovery
-            : _pg.Interval.ActingCount < _pg.Pool.Size ? ReservationPriority.DegradedBackfill : ReservationPriority.Backfill;
+            : IsUndersized ? ReservationPriority.DegradedBackfill : ReservationPriority.Backfill;
         _reservations.Request(
             priority,
             isBackfill,

@@ -31,7 +31,7 @@ internal sealed class PrimaryReservation(PgContext pg, Action onGranted, Action 
         IsWanted = true;
         _priority = priority;
         _backfill = backfill;
-        _toRequest.UnionWith(receivers);
+        _toRequest.UnionWith(receivers.DistinctBy(static r => r.Osd)); // An OSD's second shard would wait for its first one forever.
         pg.Effects.Add(new RequestReservation(ReservationKind.Local, priority));
     }
 

@@ -73,7 +73,7 @@ internal sealed class StatsReporter(
             ReportedEpoch = pg.Map.Epoch,
             ReportedSequence = ++_sequence,
             State = PgStateFormatter.Format(
-                pg, lease, coordinator, scrub, isActive && degraded > 0 || shortfall > 0 && isActive, shortfall > 0, scrubErrors),
+                pg, lease, coordinator, scrub, isActive && (degraded > 0 || shortfall > 0), coordinator.IsUndersized, scrubErrors),
             Up = pg.Interval.UpOsds,
             Acting = pg.Interval.ActingOsds,
             ActingPrimary = pg.Interval.Primary.Osd,
@@ -98,6 +98,7 @@ internal sealed class StatsReporter(
             TrimmedThrough = snapshotTrimmer.TrimmedThrough,
             WaitingOps = clients.WaitingCount,
             BlockedBy = [.. pg.State.BlockedBy.Select(static p => p.Osd).Distinct().Order()],
+            MissingShards = pg.Id.Shard.IsValid && pg.State is (Down or Incomplete) ? [.. FindMissingShards()] : [],
             ReadOps = clients.Counters.ReadOps,
             WriteOps = clients.Counters.WriteOps,
             ReadBytes = clients.Counters.ReadBytes,
@@ -105,6 +106,21 @@ internal sealed class StatsReporter(
             RecoveredObjects = recoveryManager.RecoveredObjects,
             RecoveredBytes = recoveryManager.RecoveredBytes,
         };
+    }
+
+    /// <summary>A shard counts as missing unless a complete copy that took part in the latest activation has replied.</summary>
+    private IEnumerable<PeerId> FindMissingShards()
+    {
+        HashSet<ShardId> current =
+        [
+            .. pg.Peers.All.Select(static p => (p.Id, p.Info)).Append((Id: pg.Whoami, Info: pg.BuildInfo()))
+                .Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= pg.History.LastEpochStarted).Select(static c => c.Id.Shard),
+        ];
+        return from position in Enumerable.Range(0, pg.Pool.Size)
+               where !current.Contains(new ShardId(position))
+               let holders = pg.PastIntervals.Intervals.Where(i => i.MaybeWentRw && i.Acting.Length > position)
+                   .Select(i => i.Acting[position])
+               select new PeerId(holders.LastOrDefault(static o => o.IsValid, OsdId.None), new ShardId(position));
     }
 
     private bool HasAllObjects(PeerId osd) => osd == pg.Whoami

@@ -14,8 +14,10 @@ namespace Cairn.Osd.Commands;
 /// <summary><c>cairn-osd store ...</c>: inspects and repairs the store of a stopped OSD.</summary>
 internal static class StoreCommands
 {
-    private static readonly Option<string?> PgOption = new("--pg") { Description = "PG ID, for example 1.2f." };
-    private static readonly Argument<string> PgArgument = new("pg") { Description = "PG ID, for example 1.2f." };
+    private static readonly Option<string?> PgOption = new("--pg") { Description = "PG ID, such as 1.2f, or 1.2fs3 for shard 3." };
+    private const string ListHint = "'cairn-osd store list-pgs' shows the IDs, which include the shard if a pool is erasure-coded";
+
+    private static readonly Argument<string> PgArgument = new("pg") { Description = "PG ID, such as 1.2f, or 1.2fs3 for shard 3." };
     private static readonly Argument<string> FileArgument = new("file") { Description = "File path, or - for standard input or output." };
 
     /// <param name="directory">Returns the data directory for a parsed command line.</param>
@@ -127,7 +129,7 @@ internal static class StoreCommands
         if (objectName is null)
         {
             return await StoreTool.DumpPgAsync(directory, pg, output, PgJsonWriter.Write, stopping) ? 0
-                : throw new OsdStartException(ErrorCode.PgNotFound, $"pg {pg} does not exist in the store in {directory}");
+                : throw new OsdStartException(ErrorCode.PgNotFound, $"pg {pg} does not exist in {directory}; {ListHint}");
         }
 
         int slash = objectName.IndexOf('/', StringComparison.Ordinal);
@@ -176,7 +178,7 @@ internal static class StoreCommands
 
         if (pg == PersistentMapStore.MetaCollection || !await StoreTool.RemovePgAsync(directory, pg, stopping))
         {
-            throw new OsdStartException(ErrorCode.PgNotFound, $"pg {pg} does not exist in the store in {directory}");
+            throw new OsdStartException(ErrorCode.PgNotFound, $"pg {pg} does not exist in {directory}; {ListHint}");
         }
 
         Console.WriteLine($"removed pg {pg}");

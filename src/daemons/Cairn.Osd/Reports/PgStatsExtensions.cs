@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Pg;
 using Cairn.Pg.Info;
@@ -16,7 +17,7 @@ internal static class PgStatsExtensions
             State = stats.State,
             ReportedEpoch = stats.ReportedEpoch.Value,
             ReportedSequence = stats.ReportedSequence,
-            UpPrimary = stats.Up.IsEmpty ? -1 : stats.Up[0].Value,
+            UpPrimary = stats.Up.FirstOrDefault(static o => o.IsValid, OsdId.NoPrimary).Value,
             ActingPrimary = stats.ActingPrimary.Value,
             LastUpdateEpoch = stats.LastUpdate.Epoch.Value,
             LastUpdateVersion = stats.LastUpdate.Version,
@@ -50,6 +51,7 @@ internal static class PgStatsExtensions
             stats.ScrubErrorsByOsd.Select(static c => new ScrubErrorCount { Osd = c.Key.Value, Errors = (uint)c.Value }));
         wire.CompleteReplicas.AddRange(stats.CompleteReplicas.Select(static o => o.Value));
         wire.BlockedBy.AddRange(stats.BlockedBy.Select(static o => o.Value));
+        wire.MissingShards.Add(stats.MissingShards.ToDictionary(static p => p.Shard.Value, static p => p.Osd.Value));
         return wire;
     }
 }

@@ -25,7 +25,8 @@ internal static class PgArchive
     {
         if (!store.CollectionExists(pg))
         {
-            throw new ArgumentException($"pg {pg} does not exist in this store");
+            string shards = string.Join(", ", store.ListCollections().Where(c => c.WithoutShard == pg.WithoutShard));
+            throw new ArgumentException($"pg {pg} does not exist in this store{(shards.Length > 0 ? $", but {shards} does" : "")}");
         }
 
         var header = new ArrayBufferWriter<byte>();

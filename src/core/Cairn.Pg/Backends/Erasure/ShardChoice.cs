@@ -27,20 +27,49 @@ internal static class ShardChoice
         }
 
         // A shard outside the up set is only useful if it has data. It then serves until an empty successor has been backfilled.
-        PeerId[] usable =
+        ILookup<ShardId, (PeerId Osd, PgInfo Info)> usable = copies
+            .Where(c => !c.Info.IsIncomplete && c.Info.IsContiguousWith(best.LogTail) && c.Info.LogTail <= best.LastUpdate)
+            .Where(c => !c.Info.IsEmpty || interval.Up.Contains(c.Osd))
+            .OrderBy(static c => c.Info.IsEmpty).ThenBy(c => !interval.Up.Contains(c.Osd)).ThenBy(c => !interval.Acting.Contains(c.Osd))
+            .ThenByDescending(static c => c.Info.LastUpdate).ThenBy(static c => c.Osd).ToLookup(static c => c.Osd.Shard);
+        ImmutableArray<PeerId> acting = Spread(
         [
-            .. copies.Where(c => !c.Info.IsIncomplete && c.Info.IsContiguousWith(best.LogTail) && c.Info.LogTail <= best.LastUpdate)
-                .Where(c => !c.Info.IsEmpty || interval.Up.Contains(c.Osd))
-                .OrderBy(static c => c.Info.IsEmpty).ThenBy(c => !interval.Up.Contains(c.Osd)).ThenBy(c => !interval.Acting.Contains(c.Osd))
-                .ThenByDescending(static c => c.Info.LastUpdate).ThenBy(static c => c.Osd).Select(static c => c.Osd),
-        ];
-        ImmutableArray<PeerId> acting =
-        [
-            .. Enumerable.Range(0, pool.Size).Select(static position => new ShardId(position))
-                .Select(shard => usable.FirstOrDefault(copy => copy.Shard == shard, new PeerId(OsdId.None, shard))),
-        ];
+            .. Enumerable.Range(0, pool.Size).Select(position => usable[new ShardId(position)].ToArray())
+                .Select(static own => own.Where(c => c.Info.IsEmpty == own[0].Info.IsEmpty).Select(static c => c.Osd).ToArray()),
+        ]);
         return acting.Count(static copy => copy.IsValid) < pool.DataShards
             ? null
             : new ActingChoice(authority, acting, [.. interval.Up.Where(copy => copy.IsValid && !acting.Contains(copy))], started);
+    }
+
+    /// <summary>
+    /// Picks a copy of each shard, on as many different OSDs as possible. When CRUSH gives an OSD another position, that OSD has two shards
+    /// for a while, and would take both with it if it failed. This is a maximum bipartite matching, found by augmenting paths.
+    /// </summary>
+    /// <param name="candidates">For each position, its copies, best first.</param>
+    private static ImmutableArray<PeerId> Spread(PeerId[][] candidates)
+    {
+        Dictionary<OsdId, PeerId> matched = [];
+        bool TryMatch(int position, HashSet<OsdId> tried)
+        {
+            foreach (PeerId copy in candidates[position])
+            {
+                if (tried.Add(copy.Osd) && (!matched.TryGetValue(copy.Osd, out PeerId other) || TryMatch(other.Shard.Value, tried)))
+                {
+                    matched[copy.Osd] = copy;
+                    return true;
+                }
+            }
+
+            return false;
+        }
+
+        for (int position = 0; position < candidates.Length; position++)
+        {
+            TryMatch(position, []);
+        }
+
+        return [.. candidates.Select((own, position) =>
+            own.OrderBy(copy => !matched.ContainsValue(copy)).FirstOrDefault(new PeerId(OsdId.None, new ShardId(position))))];
     }
 }
