@@ -2,7 +2,26 @@ namespace Cairn.Erasure;
 
 /// <summary>New content for a range of an object or of a shard.</summary>
 /// <param name="Bytes">As long as the range, or empty for zeroes that need no space.</param>
-public readonly record struct RangeWrite(ByteRange Range, ReadOnlyMemory<byte> Bytes);
+public readonly record struct RangeWrite(ByteRange Range, ReadOnlyMemory<byte> Bytes)
+{
+    private const int BlockBytes = 4096;
+
+    /// <summary>Returns the parts of the range, in blocks of 4 KiB from its start, that are not all zeroes.</summary>
+    public List<ByteRange> FindDataBlocks()
+    {
+        List<ByteRange> blocks = [];
+        for (int at = 0, length; at < Bytes.Length; at += length)
+        {
+            length = Math.Min(BlockBytes, Bytes.Length - at);
+            if (Bytes.Span.Slice(at, length).ContainsAnyExcept((byte)0))
+            {
+                blocks.Add(new ByteRange(Range.From + (ulong)at, Range.From + (ulong)(at + length)));
+            }
+        }
+
+        return ByteRange.Merge(blocks);
+    }
+}
 
 /// <summary>A range of one shard.</summary>
 public readonly record struct ShardRange(int Shard, ByteRange Range);
@@ -54,6 +73,10 @@ public sealed class WritePlan
     /// <summary>The old content that <see cref="Encode"/> needs. Whole stripes and new objects need none.</summary>
     public IReadOnlyList<ShardRange> Reads { get; }
 
+    /// <summary>About how much memory reading and encoding take. It can far exceed the new data, above all if ranges are zeroed.</summary>
+    public long BufferBytes =>
+        Reads.Sum(static r => (long)r.Range.Length) + (_encoded.Sum(static r => (long)r.Length) * _code.Shards * (_updatesParity ? 2 : 1));
+
     /// <param name="old">The content of each of <see cref="Reads"/>.</param>
     /// <param name="allocate">Provides a buffer of the given length, with any content. The default is a new array.</param>
     /// <returns>For each of the k + m shards, its changes, which do not overlap.</returns>
@@ -78,10 +101,23 @@ public sealed class WritePlan
                     .Select(part => new RangeWrite(part, bytes.Slice((int)(part.From - range.From), part.Length))));
             }
 
-            Array.ForEach(parityShards, shard => result[shard].Add(new RangeWrite(range, parity[shard - _code.DataShards])));
+            Array.ForEach(parityShards, shard => result[shard].AddRange(KeepHoles(new(range, parity[shard - _code.DataShards]))));
         }
 
         return result;
+    }
+
+    /// <summary>Parity is also computed where all data is holes. Zeroing such a range must not allocate space for it.</summary>
+    private IEnumerable<RangeWrite> KeepHoles(RangeWrite parity)
+    {
+        if (_writes.All(static w => !w.Bytes.IsEmpty))
+        {
+            return [parity];
+        }
+
+        List<ByteRange> data = parity.FindDataBlocks();
+        return data.Select(r => new RangeWrite(r, parity.Bytes.Slice((int)(r.From - parity.Range.From), r.Length)))
+            .Concat(parity.Range.Except(data).Select(static r => new RangeWrite(r, default)));
     }
 
     private (List<ByteRange> Changed, List<ByteRange> Written) FindChanges(int shard)

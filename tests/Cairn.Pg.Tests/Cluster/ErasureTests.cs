@@ -144,6 +144,45 @@ public sealed class ErasureTests
         Assert.Equal(Text, _cluster.Read("a"));
     }
 
+    [Theory]
+    [InlineData(20_000, 30_000, true)]
+    [InlineData(30_000, 30_000, false)] // That stripe needs shard 1, which therefore must not be given up for its own bad block.
+    public void Bad_blocks_in_different_stripes_of_many_shards_lose_nothing(ulong second, ulong third, bool isRepaired)
+    {
+        string text = string.Concat(Enumerable.Repeat(Text, 2000));
+        _cluster.Write("a", text);
+        (_cluster.Osds[1].BadOffset, _cluster.Osds[2].BadOffset, _cluster.Osds[3].BadOffset) = (0, second, third);
+
+        for (int round = 0; round < 3; round++)
+        {
+            Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new ReadOp(4, 4)).Status);
+            Assert.Equal(text, _cluster.Read("a"));
+            _cluster.RunFor(5000);
+        }
+
+        Assert.Equal((0, isRepaired), (Stats.Unfound, _cluster.Osds[1].BadOffset is null));
+    }
+
+    [Fact]
+    public void Zeroing_a_hole_writes_no_parity()
+    {
+        _cluster.Execute("a", new TruncateOp(1000));
+        long written = 0;
+        _cluster.MessageFilter = (_, _, message) => (written += (message as RepOp)?.Transaction.DataBytes ?? 0) >= 0;
+
+        Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new ZeroOp(501, 2)).Status);
+        Assert.Equal(0, written);
+    }
+
+    [Fact]
+    public void A_truncation_that_needs_new_parity_is_rejected_by_a_full_OSD()
+    {
+        _cluster.Primary.Handle(Copy(0), new StoreFullnessChanged(StoreFullness.Full));
+
+        Assert.Equal(OpStatus.NoSpace, _cluster.Execute("a", new TruncateOp(5)).Status);
+        Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new TruncateOp(8)).Status);
+    }
+
     private PgId Copy(int osd) => _cluster.GetCopy(_cluster.Pg, osd);
 
     private void Scrub(bool repair)

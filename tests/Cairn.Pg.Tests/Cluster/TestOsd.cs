@@ -41,6 +41,9 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
     /// <summary>Called for each read, with the head or clone that is read.</summary>
     public Action<ObjectId>? OnRead { get; set; }
 
+    /// <summary>An offset at which no object can be read until recovery writes to this OSD.</summary>
+    public ulong? BadOffset { get; set; }
+
     /// <summary>The latency of each read.</summary>
     public long ReadLatencyMs { get; set; }
 
@@ -119,6 +122,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
             CatchUp(message.Pg); // The PG was just split from its parent.
         }
 
+        BadOffset = message is Push ? null : BadOffset;
         Handle(message.Pg, new MessageReceived(from, message));
     }
 
@@ -272,7 +276,8 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
         OnRead?.Invoke(read.Object);
         try
         {
-            return new DataRead(read.Token, Store.Read(pg, read.Object, read.Offset, (ulong)read.Length));
+            return BadOffset - read.Offset < (ulong)read.Length ? new DataRead(read.Token, null, "bad block")
+                : new DataRead(read.Token, Store.Read(pg, read.Object, read.Offset, (ulong)read.Length));
         }
         catch (ModelReadException e)
         {

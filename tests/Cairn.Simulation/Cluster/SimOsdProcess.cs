@@ -32,6 +32,7 @@ public sealed class SimOsdProcess
     private readonly long _monotonicStartMs;
     private readonly long _startUs;
     private readonly long _drift;
+    private int _reservations;
     private int _shardsLoading;
     private int _incarnation;
     private bool _bootSent;
@@ -53,6 +54,7 @@ public sealed class SimOsdProcess
         Environment = new PgEnvironment(simOsd.Id, simOsd.Disk.Store, simCluster.PlacementCache.Map, simCluster.Options.Pg)
         {
             Allocate = static (_, length) => Enumerable.Repeat((byte)0xA5, length).ToArray(), // Pooled buffers are not cleared.
+            TryReserve = (_, _) => ++_reservations % 16 != 0,
         };
         _progress = new PgShardTracker(simCluster.Options.ShardCount);
         _shards =

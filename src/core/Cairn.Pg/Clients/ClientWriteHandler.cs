@@ -27,6 +27,8 @@ internal sealed class ClientWriteHandler(
     /// <summary>A smaller hole frees no block, and splits an extent, which takes space in the store's index.</summary>
     private const ulong MinReclaimBytes = 4096;
 
+    private bool IsOsdFull => pg.Fullness == StoreFullness.Full || writeReplicator.IsReplicaFull;
+
     /// <returns>False if the operation must wait.</returns>
     public bool TryWrite(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
@@ -97,6 +99,12 @@ internal sealed class ClientWriteHandler(
         };
         LogEntryKind kind = !outcome.Mutated ? LogEntryKind.Noop : outcome.IsFullyRemoved ? LogEntryKind.Delete : LogEntryKind.Modify;
         StoreTransaction[]? shards = pg.Backend.Encode(op, changes); // The last is a parity shard, which changes wherever another does.
+        if (IsOsdFull && shards?.Any(static s => s.DataBytes > 0) == true)
+        {
+            Reject(op, id, lockState, OpStatus.NoSpace, "an OSD is full, and removing part of a stripe needs space for its new parity");
+            return;
+        }
+
         var entry = new LogEntry(kind, id, version, outcome.Prior, op.Id, pg.Now.UnixMs, outcome.Status)
         {
             Changes = kind == LogEntryKind.Modify ? ObjectChanges.FromTransaction(shards?[^1] ?? changes) : ObjectChanges.All,
@@ -152,9 +160,7 @@ internal sealed class ClientWriteHandler(
     {
         // The monitors back up the volume catalog to the pool, and a client must not prevent that by exhausting the quota.
         bool poolFull = pg.Pool.Flags.HasFlag(PoolFlags.Full) && !op.Client.IsMonitor;
-        bool isOsdFull = pg.Fullness == StoreFullness.Full || writeReplicator.IsReplicaFull;
-        if ((!poolFull && !isOsdFull && !pg.Map.Flags.HasFlag(OsdMapFlags.Full))
-            || NeedsNoSpace(op.Op.Steps, id, isOsdFull))
+        if ((!poolFull && !IsOsdFull && !pg.Map.Flags.HasFlag(OsdMapFlags.Full)) || NeedsNoSpace(op.Op.Steps, id, IsOsdFull))
         {
             return null;
         }

@@ -33,6 +33,9 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
     /// <summary>The buffers that the PG has allocated for this request.</summary>
     public List<RefCountedBuffer?>? Allocated { get; set; }
 
+    /// <summary>The memory that the PG has reserved for it, beyond what its payload accounts for.</summary>
+    public long ReservedBytes { get; set; }
+
     /// <summary>Describes the request for <c>cairn osd ops</c>.</summary>
     public ListOpsReply.Types.Op Describe(string state, long nowMs) => new()
     {

@@ -13,8 +13,15 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers)
     /// <summary>Smaller arrays are cheap for the garbage collector.</summary>
     private const int MinPooledBytes = 16 << 10;
 
+    /// <summary>The budget for requests limits payloads, and thus buffers up to this factor and this many more bytes.</summary>
+    private const long UnreservedFactor = 4, UnreservedBytes = 256 << 10;
+
+    /// <summary>The limit for all other buffers. A single request may exceed it.</summary>
+    private const long MaxReservedBytes = 16 << 20;
+
     private readonly Dictionary<long, ClientRequest> _requests = [];
     private long _lastToken;
+    private long _reservedBytes;
 
     public IEnumerable<ClientRequest> All => _requests.Values;
 
@@ -27,6 +34,24 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers)
     }
 
     public bool TryRemove(long token, [NotNullWhen(true)] out ClientRequest? request) => _requests.Remove(token, out request);
+
+    /// <inheritdoc cref="Pg.PgEnvironment.TryReserve"/>
+    public bool TryReserve(long token, long bytes)
+    {
+        if (!_requests.TryGetValue(token, out ClientRequest? request) || request.ReservedBytes > 0)
+        {
+            return true;
+        }
+
+        long excess = Math.Max(0, bytes - (UnreservedFactor * request.Payload.Length) - UnreservedBytes);
+        if (excess > 0 && _reservedBytes > 0 && _reservedBytes + excess > MaxReservedBytes)
+        {
+            return false;
+        }
+
+        _reservedBytes += request.ReservedBytes = excess;
+        return true;
+    }
 
     /// <inheritdoc cref="Pg.PgEnvironment.Allocate"/>
     public Memory<byte> Allocate(long token, int length)
@@ -44,6 +69,7 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers)
     /// <summary>Releases the data of a request whose reply has been sent.</summary>
     public void Release(ClientRequest request)
     {
+        _reservedBytes -= request.ReservedBytes;
         request.Allocated?.ForEach(buffers.Unregister);
         if (request.Buffer is { } buffer)
         {

@@ -70,7 +70,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         _wake = services.Clock.Time.CreateTimer(
             _ => Post(TickWorkItem.ExpiredTimers), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         var requestTable = new InFlightRequestTable(_buffers);
-        _environment = services.CreatePgEnvironment() with { Allocate = requestTable.Allocate };
+        _environment = services.CreatePgEnvironment() with { Allocate = requestTable.Allocate, TryReserve = requestTable.TryReserve };
         _pgs = new PgRegistry<PgHost>(
             _environment, services.Shards.Progress, number, services.Maps.Find, static group => new PgHost(group));
         OpCounters = new OpCounters(services.Clock.MonotonicMs);

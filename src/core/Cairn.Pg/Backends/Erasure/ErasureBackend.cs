@@ -4,7 +4,6 @@ using Cairn.Erasure;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
-using Cairn.Pg.Effects;
 using Cairn.Pg.Info;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Log;
@@ -20,19 +19,20 @@ namespace Cairn.Pg.Backends.Erasure;
 /// <summary>The backend of an erasure-coded pool. The README in this directory describes the design.</summary>
 internal sealed class ErasureBackend : PoolBackend
 {
+    private const long MemoryRetryMs = 10;
+
     private readonly PgCore _pg;
     private readonly PendingWrites _pending;
     private readonly ShardServer _server;
     private readonly ShardPushBuilder _pushes;
-    private readonly SortedDictionary<ulong, ShardGather> _gathers = [];
 
     /// <summary>The messages that wait for the next input, in which the writes that have just been applied are visible.</summary>
     private readonly List<(PeerId From, PgMessage Message)> _deferred = [];
+    private readonly Queue<(WaitingOp Op, Action<string?> Resume)> _waitingForMemory = [];
 
     /// <summary>The version up to which all shards of this interval have the log. It is null until they have all been activated.</summary>
     private Eversion? _committed;
     private ulong _appliedInInput;
-    private ulong _sequence;
     private long _polledAtMs;
     private bool _isRoutingDeferred;
     private ShardedOp? _executing;
@@ -41,6 +41,7 @@ internal sealed class ErasureBackend : PoolBackend
     {
         _pg = pg;
         (_pending, _server, _pushes, Locator) = (new(pg, isStored), new(pg), new(this, pg), new(pg));
+        Reader = new ShardReader(this, pg, _server, _pushes);
         Catalog = new ShardCatalog(pg.Environment.Catalog);
         ClientCatalog = new ShardCatalog(pg.Environment.Catalog, query => _executing!.ListExtents(query));
     }
@@ -52,6 +53,8 @@ internal sealed class ErasureBackend : PoolBackend
     public ShardLayout Layout => new(DataShards, _pg.Pool.StripeUnitBytes);
 
     public ShardLocator Locator { get; }
+
+    public ShardReader Reader { get; }
 
     public override IObjectCatalog Catalog { get; }
 
@@ -89,8 +92,9 @@ internal sealed class ErasureBackend : PoolBackend
     public override void EndInterval()
     {
         _committed = null;
-        _gathers.Clear();
+        Reader.EndInterval();
         _deferred.Clear();
+        _waitingForMemory.Clear();
         _server.EndInterval();
         Locator.EndInterval();
     }
@@ -115,7 +119,16 @@ internal sealed class ErasureBackend : PoolBackend
             _pg.Send(_pg.Interval.Primary, new CommitPoll { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
         }
 
-        _gathers.Values.Distinct().ToList().ForEach(static gather => (gather.IsDone ? null : gather)?.OnTick());
+        Reader.OnTick();
+        if (_waitingForMemory.TryPeek(out var next))
+        {
+            bool isReserved = _pg.Environment.TryReserve(next.Op.ConnectionToken, ((ShardedOp)next.Op.BackendState!).AwaitedBytes);
+            _pg.WakeAt(_pg.NowMs + (isReserved ? 0 : MemoryRetryMs));
+            if (isReserved)
+            {
+                _waitingForMemory.Dequeue().Resume(null);
+            }
+        }
     }
 
     public override PgMessage Address(PeerId to, PgMessage message) => message with
@@ -139,7 +152,7 @@ internal sealed class ErasureBackend : PoolBackend
                 _server.Serve(request, reply => _pg.Send(from, reply));
                 break;
             case ShardReadReply reply:
-                _gathers.GetValueOrDefault(reply.Sequence)?.OnReply(reply);
+                Reader.OnReply(reply);
                 break;
             case CommitPoll when _pg.IsActive:
                 _pg.Send(from, message with { Epoch = _pg.Map.Epoch });
@@ -159,7 +172,7 @@ internal sealed class ErasureBackend : PoolBackend
             : null;
 
     public override bool IsReadable(ObjectId id) => !Locator.IsMissingAnywhere(id) || !_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat)
-        || Locator.FindRecoverySources(id, stat.Version).Count > 0;
+        || Locator.HasEnoughShards(Locator.FindCopies(id, stat.Version));
 
     public override bool CanWriteDegraded(ObjectId id) => !Locator.IsMissingAnywhere(id);
 
@@ -171,10 +184,28 @@ internal sealed class ErasureBackend : PoolBackend
         _executing.BeginExecution();
     }
 
-    public override bool NeedsGather(WaitingOp op, OpOutcome outcome, StoreTransaction changes) =>
-        ((ShardedOp)op.BackendState!).NeedsGather(outcome.NeedsData ? null : changes);
+    /// <remarks>A write also waits for memory in this way. What it reads, as in a rollback, it usually encodes again.</remarks>
+    public override bool NeedsGather(WaitingOp op, OpOutcome outcome, StoreTransaction changes)
+    {
+        ShardedOp state = (ShardedOp)op.BackendState!;
+        bool needsShards = state.NeedsGather(outcome.NeedsData ? null : changes);
+        long bytes = !op.IsWrite ? 0 : outcome.NeedsData ? 3 * outcome.RequiredExtents.Sum(static e => (long)e.Length) : state.BufferBytes;
+        state.AwaitedBytes = bytes == 0 || _pg.Environment.TryReserve(op.ConnectionToken, bytes) ? 0 : bytes;
+        return needsShards || state.AwaitedBytes > 0;
+    }
 
-    public override void Gather(WaitingOp op, Action<string?> callback) => ((ShardedOp)op.BackendState!).Gather(callback);
+    public override void Gather(WaitingOp op, Action<string?> callback)
+    {
+        if (op.BackendState is ShardedOp { AwaitedBytes: 0 } state)
+        {
+            state.Gather(callback);
+        }
+        else
+        {
+            _waitingForMemory.Enqueue((op, callback));
+            _pg.WakeAt(_pg.NowMs + MemoryRetryMs);
+        }
+    }
 
     public override void Read(
         WaitingOp op, ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
@@ -201,7 +232,7 @@ internal sealed class ErasureBackend : PoolBackend
         }
 
         _pg.Catalog.TryStat(_pg.Id, state.HeadId, out ObjectStat head);
-        StartGather(
+        Reader.Gather(
             new GatherRequest(state, head.Version, ranges, []) { Allocate = allocate, Sink = Scatter },
             result => callback(result.Error, result.Error is null ? [.. buffers.Select(static b => (ReadOnlyMemory<byte>)b)] : []));
     }
@@ -246,7 +277,7 @@ internal sealed class ErasureBackend : PoolBackend
         callback(_pushes.Outline(id, version, since.Version, from), $"version {version} of {id} is not on {_pg.Whoami}");
 
     public override void CompletePush(Push push, PeerId target, Action<Push?, string> callback) =>
-        _pushes.Fill(push, target.Shard.Value, callback);
+        _pushes.Fill(push, target.Shard.Value, without: null, callback);
 
     public override void OnPushReceived(ObjectId id) => _server.OnOverwrite(id);
 
@@ -283,43 +314,6 @@ internal sealed class ErasureBackend : PoolBackend
         return errors.IsEmpty ? null
             : new InconsistentObject(
                 id, Locator.HasEnoughShards(good) ? good[0] : (PeerId?)null, found?.Version ?? copies.First().Value.Version, errors);
-    }
-
-    public ulong NextSequence() => ++_sequence;
-
-    public void StartGather(GatherRequest request, Action<GatherResult> callback)
-    {
-        ObjectId id = request.State.HeadId;
-        List<PeerId> copies = request.IsRecovery ? Locator.FindRecoverySources(id, request.Version)
-            : Locator.FindCopies(id, request.Version);
-        ShardGather gather = new(this, _pg, request, copies, callback);
-        _gathers.Add(NextSequence(), gather); // If it has too few copies, it fails on the next tick.
-        gather.Start();
-    }
-
-    public void SendRead(PeerId copy, ShardRead request, ShardGather gather)
-    {
-        _gathers[request.Sequence] = gather;
-        if (copy == _pg.Whoami)
-        {
-            _server.Serve(request, gather.OnReply);
-        }
-        else
-        {
-            _pg.Send(copy, request);
-        }
-    }
-
-    public void OnGathered(GatherRequest request, List<(PeerId Copy, string Error)> failures, bool isComplete)
-    {
-        _gathers.Where(static g => g.Value.IsDone).ToList().ForEach(g => _gathers.Remove(g.Key));
-        foreach ((PeerId copy, string error) in failures)
-        {
-            _pg.LogEvent(
-                _pg.Interval.Acting.Contains(copy) ? PgEventLevel.Error : PgEventLevel.Debug, $"cannot read {request.State}: {error}");
-            (isComplete ? (Action<PeerId, ObjectId, Eversion>)Locator.Repair : Locator.RecordUnusable)(
-                copy, request.State.HeadId, request.Version);
-        }
     }
 
     private static PgMessage CopyBorrowedData(PgMessage message) => message switch

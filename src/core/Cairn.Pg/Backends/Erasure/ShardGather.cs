@@ -12,6 +12,9 @@ namespace Cairn.Pg.Backends.Erasure;
 internal sealed record GatherRequest(
     ObjectId State, Eversion Version, IReadOnlyList<ShardRange> Ranges, IReadOnlyList<ExtentQuery> Queries, bool IsRecovery = false)
 {
+    /// <summary>A copy that must not be read.</summary>
+    public PeerId? Without { get; init; }
+
     /// <summary>Provides the buffers for the result.</summary>
     public Func<int, Memory<byte>> Allocate { get; init; } = static length => GC.AllocateUninitializedArray<byte>(length);
 
@@ -28,8 +31,10 @@ internal sealed record GatherResult(string? Error, ReadOnlyMemory<byte>[] Data, 
 /// Reads exactly the requested ranges from their shards. If one of those is missing, fails or is slow, it reads the same offsets from any k
 /// shards and decodes. Whichever completes first provides the result.
 /// </summary>
+/// <param name="failures">Receives the copies that failed, with their errors.</param>
 internal sealed class ShardGather(
-    ErasureBackend backend, PgContext pg, GatherRequest request, List<PeerId> candidates, Action<GatherResult> callback)
+    ErasureBackend backend, PgContext pg, GatherRequest request, List<PeerId> candidates, Dictionary<PeerId, string> failures,
+    Action<GatherResult> callback)
 {
     /// <summary>
     /// A shard that has not replied after this long is replaced by another. Hard disks under load take tens of milliseconds.
@@ -37,7 +42,6 @@ internal sealed class ShardGather(
     private const long HedgeMs = 100;
 
     private readonly List<Read> _reads = [];
-    private readonly List<(PeerId Copy, string Error)> _failures = [];
     private readonly int[] _wanted = request.Queries.Count > 0
         ? [.. Enumerable.Range(0, backend.DataShards)]
         : [.. request.Ranges.Select(static r => r.Shard).Distinct()];
@@ -74,7 +78,11 @@ internal sealed class ShardGather(
             else if (pg.NowMs - read.SentAtMs >= pg.Options.ResendMs)
             {
                 read.SentAtMs = pg.NowMs;
-                backend.SendRead(read.Copy, read.Message, this);
+                backend.Reader.SendRead(read.Copy, read.Message, this);
+            }
+            else if (pg.NowMs < read.StartedAtMs + HedgeMs)
+            {
+                pg.WakeAt(read.StartedAtMs + HedgeMs); // Only the earliest request for a tick is kept.
             }
         }
 
@@ -91,7 +99,7 @@ internal sealed class ShardGather(
         bool isComplete = reply.Data.Length == read.Ranges.Sum(static r => r.Length) && reply.Extents.Count == request.Queries.Count;
         if (reply.Error.Length > 0 || !isComplete)
         {
-            _failures.Add((read.Copy, reply.Error.Length > 0 ? reply.Error : $"{read.Copy} sent an incomplete reply"));
+            failures[read.Copy] = reply.Error.Length > 0 ? reply.Error : $"{read.Copy} sent an incomplete reply";
             _reads.RemoveAll(r => r.Copy == read.Copy);
             candidates.Remove(read.Copy);
         }
@@ -133,7 +141,7 @@ internal sealed class ShardGather(
         }
         else if (direct.Count < _wanted.Length && !backend.Locator.HasEnoughShards(candidates))
         {
-            string reasons = string.Concat(_failures.Select(static f => $"; {f.Error}"));
+            string reasons = string.Concat(failures.Values.Select(static error => $"; {error}"));
             Finish(new GatherResult($"fewer than {backend.DataShards} shards are readable{reasons}", [], []));
         }
         else if (direct.Count < _wanted.Length || direct.Exists(IsSlow))
@@ -163,10 +171,10 @@ internal sealed class ShardGather(
     private void Send(PeerId copy, List<ByteRange> ranges, bool isForDecoding)
     {
         ShardRead message = new(
-            backend.NextSequence(), request.State, request.Version, ranges.ConvertAll(static r => new DataRange(r.From, r.To)),
+            backend.Reader.NextSequence(), request.State, request.Version, ranges.ConvertAll(static r => new DataRange(r.From, r.To)),
             request.Queries, request.IsRecovery) { Pg = pg.Id, Epoch = pg.Map.Epoch };
         _reads.Add(new Read(copy, message, ranges, isForDecoding, pg.NowMs) { SentAtMs = pg.NowMs });
-        backend.SendRead(copy, message, this);
+        backend.Reader.SendRead(copy, message, this);
         pg.WakeAt(pg.NowMs + HedgeMs);
     }
 
@@ -200,7 +208,6 @@ internal sealed class ShardGather(
     private void Finish(GatherResult result)
     {
         IsDone = true;
-        backend.OnGathered(request, _failures, isComplete: result.Error is null);
         callback(result);
     }
 

@@ -14,8 +14,6 @@ namespace Cairn.Pg.Backends.Erasure;
 /// </summary>
 internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
 {
-    private const int BlockBytes = 4096;
-
     /// <returns>Null if this shard does not have the version.</returns>
     public Push? Outline(ObjectId id, Eversion version, Eversion since, TransferCursor from)
     {
@@ -58,7 +56,30 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
         };
     }
 
-    public void Fill(Push outline, int shard, Action<Push?, string> callback)
+    /// <summary>Finds out whether all of an object could be rebuilt on a copy without that copy's help. It writes nothing.</summary>
+    public void CheckRebuild(ObjectId id, Eversion version, PeerId copy, TransferCursor from, Action<bool> callback)
+    {
+        if (Outline(id, version, Eversion.Zero, from) is not { } outline)
+        {
+            callback(false);
+            return;
+        }
+
+        Fill(outline, copy.Shard.Value, without: copy, (push, _) =>
+        {
+            if (push?.Next is { } next)
+            {
+                CheckRebuild(id, version, copy, next, callback);
+            }
+            else
+            {
+                callback(push is not null);
+            }
+        });
+    }
+
+    /// <param name="without">A copy that must not be read.</param>
+    public void Fill(Push outline, int shard, PeerId? without, Action<Push?, string> callback)
     {
         ObjectId state = outline.Object.AtSnapshot(outline.CloneInfo?.Snapshot ?? ObjectId.Head);
         List<ByteRange> ranges = [.. outline.Extents.Select(static r => new ByteRange(r.From, r.To))];
@@ -70,7 +91,7 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
 
         // Only what differs from the previous clone is written, so that the new shard's clones share their data too.
         ExtentQuery query = new(state.Snapshot, ExtentKind.ChangedBefore);
-        backend.StartGather(new GatherRequest(state, outline.Version, [], [query], IsRecovery: true), result =>
+        backend.Reader.Gather(new GatherRequest(state, outline.Version, [], [query], IsRecovery: true) { Without = without }, result =>
         {
             if (result.Error is not null)
             {
@@ -93,22 +114,17 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
             }
 
             GatherRequest request = new(state, outline.Version, parts.ConvertAll(r => new ShardRange(shard, r)), [], IsRecovery: true);
-            backend.StartGather(request, result =>
+            backend.Reader.Gather(request with { Without = without }, result =>
             {
                 DataPart[] data = [.. parts.Zip(result.Data, static (range, bytes) => new DataPart(range.From, bytes))];
-                callback(result.Error is null ? outline with { Data = data, Extents = FindDataBlocks(data) } : null, result.Error ?? "");
+
+                // Decoding cannot distinguish holes from zeroes, so all blocks of zeroes become holes.
+                DataRange[] extents = [.. parts.Zip(result.Data).SelectMany(static p => new RangeWrite(p.First, p.Second).FindDataBlocks())
+                    .Select(static r => new DataRange(r.From, r.To))];
+                callback(result.Error is null ? outline with { Data = data, Extents = extents } : null, result.Error ?? "");
             });
         }
     }
-
-    /// <summary>Decoding cannot distinguish holes from zeroes, so all blocks of zeroes become holes.</summary>
-    private static List<DataRange> FindDataBlocks(DataPart[] parts) => ByteRange.Merge(
-        from part in parts
-        from at in Enumerable.Range(0, (part.Bytes.Length + BlockBytes - 1) / BlockBytes).Select(static block => block * BlockBytes)
-        let length = Math.Min(BlockBytes, part.Bytes.Length - at)
-        where part.Bytes.Span.Slice(at, length).ContainsAnyExcept((byte)0)
-        select new ByteRange(part.Offset + (ulong)at, part.Offset + (ulong)(at + length)))
-            .ConvertAll(static r => new DataRange(r.From, r.To));
 
     /// <summary>The log records the ranges that a write has changed on any shard.</summary>
     /// <returns>The ranges that changed since a version, or null if they are unknown or too large for one push.</returns>

@@ -24,6 +24,12 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
     /// <inheritdoc cref="PgEnvironment.Allocate"/>
     public Func<int, Memory<byte>> Allocate => allocate;
 
+    /// <inheritdoc cref="WritePlan.BufferBytes"/>
+    public long BufferBytes => _plan?.BufferBytes ?? 0;
+
+    /// <summary>What the shell has refused to reserve so far, or 0.</summary>
+    public long AwaitedBytes { get; set; }
+
     public void BeginExecution() => _unanswered.Clear();
 
     /// <returns>Nothing if the shards must be asked first. The result of the execution is then void.</returns>
@@ -47,7 +53,8 @@ internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat?
     public void Gather(Action<string?> callback)
     {
         ExtentQuery[] queries = [.. _unanswered];
-        backend.StartGather(new GatherRequest(id, head!.Value.Version, _plan?.Reads ?? [], queries) { Allocate = allocate }, result =>
+        GatherRequest request = new(id, head!.Value.Version, _plan?.Reads ?? [], queries) { Allocate = allocate };
+        backend.Reader.Gather(request, result =>
         {
             _old = result.Error is null && queries.Length == 0 ? result.Data : null;
             foreach ((ExtentQuery query, List<ByteRange>[] shards) in queries.Zip(result.Extents))
