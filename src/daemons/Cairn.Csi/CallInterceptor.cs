@@ -69,7 +69,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         NodeUnstageVolumeRequest r => r.VolumeId,
         NodeExpandVolumeRequest r => r.VolumeId,
         NodePublishVolumeRequest r => r.VolumeId,
-        NodeUnpublishVolumeRequest r => r.VolumeId,
+        NodeUnpublishVolumeRequest r => r.TargetPath, // It must not wait for a publish, which needs the cluster.
         _ => null,
     };
 
