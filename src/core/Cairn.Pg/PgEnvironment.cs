@@ -27,6 +27,6 @@ public sealed record PgEnvironment(OsdId Whoami, IObjectCatalog Catalog, PgMappe
     /// </summary>
     public Func<long, int, Memory<byte>> Allocate { get; init; } = static (_, length) => new byte[length];
 
-    /// <summary>Takes a connection token and what its operation is going to allocate. If it returns false, the operation waits.</summary>
+    /// <summary>Takes a connection token and what its operation will allocate. If it returns false, the operation waits.</summary>
     public Func<long, long, bool> TryReserve { get; init; } = static (_, _) => true;
 }

@@ -26,5 +26,10 @@ public sealed class InFlightRequestTableTests
         table.Release(first);
         Assert.True(table.TryReserve(tokens[1], 1 << 20));
         Assert.Equal(0, _buffers.Count);
+
+        // Only the oldest request can take more than is left, so requests that need more never wait for each other.
+        Assert.True(table.TryReserve(tokens[2], 1 << 20));
+        Assert.False(table.TryReserve(tokens[2], 100 << 20));
+        Assert.True(table.TryReserve(tokens[1], 100 << 20));
     }
 }

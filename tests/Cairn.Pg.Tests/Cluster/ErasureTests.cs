@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Backends.Erasure;
 using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
@@ -13,7 +14,8 @@ public sealed class ErasureTests
 {
     private const string Text = "The quick brown fox jumps over the lazy dog";
 
-    private readonly TestCluster _cluster = new(5, 3, new PgOptions(), [0, 1, 2, 3], dataShards: 2);
+    private readonly TestCluster _cluster =
+        new(5, 3, new PgOptions { MinLogEntries = 4, LogTrimBatch = 1, DupsTracked = 4 }, [0, 1, 2, 3], dataShards: 2);
 
     public ErasureTests()
     {
@@ -181,6 +183,41 @@ public sealed class ErasureTests
 
         Assert.Equal(OpStatus.NoSpace, _cluster.Execute("a", new TruncateOp(5)).Status);
         Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new TruncateOp(8)).Status);
+    }
+
+    [Theory]
+    [InlineData("")] // The original is logged before the resend arrives.
+    [InlineData("????")] // It has to read first.
+    public void A_resend_that_waits_is_not_executed_after_its_original_has_been_trimmed_from_the_log(string padding)
+    {
+        _cluster.Write("a", Text + padding);
+        bool isStalled = false;
+        _cluster.MessageFilter = (_, _, message) => !(isStalled |= message is RepOp) || message is not ShardReadReply;
+        ulong original = _cluster.Submit("a", new AppendOp("!"u8.ToArray()));
+        _cluster.Submit("a", new WriteOp(0, "t"u8.ToArray()));
+        _cluster.Resend(original, "a", new AppendOp("!"u8.ToArray()));
+        for (int i = 0; i < 20; i++)
+        {
+            _cluster.Write($"other{i}", "");
+        }
+
+        _cluster.MessageFilter = static (_, _, _) => true;
+        _cluster.RunFor(5000);
+
+        Assert.Equal($"t{Text[1..]}{padding}!", _cluster.Read("a"));
+    }
+
+    [Fact]
+    public void An_object_that_cannot_be_rebuilt_holds_no_reservation_and_its_good_stripes_can_be_read()
+    {
+        _cluster.Write("a", string.Concat(Enumerable.Repeat(Text, 2000)));
+        _cluster.Osds[1].BadOffset = _cluster.Osds[2].BadOffset = 30_000;
+        _cluster.Down(3, 0, 1, 2, 4);
+        _cluster.RunFor(30_000);
+
+        Assert.Equal(1, Stats.Unfound);
+        Assert.Empty(_cluster.Primary.Reserved);
+        Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new ReadOp(0, 100)).Status);
     }
 
     private PgId Copy(int osd) => _cluster.GetCopy(_cluster.Pg, osd);

@@ -74,6 +74,9 @@ internal abstract class PoolBackend
     /// <summary>Whether enough copies have an object that the primary has.</summary>
     public virtual bool IsReadable(ObjectId id) => true;
 
+    /// <summary>Like <see cref="IsReadable"/>, but false if any part of it is known to be damaged on too many of them.</summary>
+    public virtual bool IsRecoverable(ObjectId id) => true;
+
     /// <summary>Whether the object may be written although some copies may be missing it.</summary>
     public abstract bool CanWriteDegraded(ObjectId id);
 

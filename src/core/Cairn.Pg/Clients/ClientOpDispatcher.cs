@@ -240,14 +240,15 @@ internal sealed class ClientOpDispatcher
         }
         else if (op.Op.Object is { } id)
         {
-            if (op.InDoubtSinceMs is { } sinceMs)
+            // Look up the request now, because it may be trimmed from the log while it waits for its object.
+            op.Duplicate = op.IsWrite && _pg.Log.TryFindRequest(op.Id, out DupEntry done) ? done : null;
+            if (op.Duplicate is not null)
             {
-                // Look up the request now, because it may be trimmed from the log while it waits for its object.
-                op.Duplicate = _pg.Log.TryFindRequest(op.Id, out DupEntry done) ? done : null;
-                if (op.Duplicate is null && _pg.Log.CanDetectDupsWithin(_pg.NowMs - sinceMs))
-                {
-                    op.InDoubtSinceMs = null; // It was not applied, and from now on the log records its outcome.
-                }
+                op.InDoubtSinceMs ??= _pg.NowMs;
+            }
+            else if (op.InDoubtSinceMs is { } sinceMs && _pg.Log.CanDetectDupsWithin(_pg.NowMs - sinceMs))
+            {
+                op.InDoubtSinceMs = null; // It was not applied, and from now on the log records its outcome.
             }
 
             if (!_pauseTracker.TryHold(op))

@@ -119,6 +119,14 @@ internal sealed class ClientWriteHandler(
         write.Replies.Add((op.ConnectionToken, outcome is { Mutated: true, After: null } ? reply with { Version = version } : reply));
         write.Ops.Add(op);
         counters.RecordWrite(changes.DataBytes);
+        foreach (WaitingOp waiting in lockState.Waiting)
+        {
+            // By the time that a resend gets its turn, the request may have been trimmed from the log.
+            if (waiting != op && waiting.Id == op.Id && pg.Log.TryFindRequest(op.Id, out DupEntry done))
+            {
+                (waiting.Duplicate, waiting.InDoubtSinceMs) = (done, waiting.InDoubtSinceMs ?? pg.NowMs);
+            }
+        }
     }
 
     /// <summary>

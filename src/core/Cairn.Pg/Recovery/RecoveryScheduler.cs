@@ -121,7 +121,7 @@ internal sealed class RecoveryScheduler(
         {
             foreach (ObjectId id in pg.Peers[osd].Missing?.InLogOrder ?? [])
             {
-                if (!pg.Missing.Contains(id) && !recoveryManager.IsActive(id) && pg.Backend.IsReadable(id))
+                if (!pg.Missing.Contains(id) && !recoveryManager.IsActive(id) && pg.Backend.IsRecoverable(id))
                 {
                     yield return id;
                 }
@@ -151,7 +151,7 @@ internal sealed class RecoveryScheduler(
         // Urgent objects are also pushed to full OSDs, because a client may need the object to be recovered in order to remove it.
         var targets = new SortedSet<PeerId>(
             pg.Replicas.Where(o => pg.Peers[o].Missing!.Contains(id) && (_urgent.Contains(id) || !writeReplicator.IsFull(o))));
-        if (targets.Count == 0 || !pg.Catalog.TryStat(pg.Id, id, out _) || !pg.Backend.IsReadable(id))
+        if (targets.Count == 0 || !pg.Catalog.TryStat(pg.Id, id, out _) || !pg.Backend.IsRecoverable(id))
         {
             return false;
         }

@@ -108,7 +108,7 @@ internal sealed class StatsReporter(
         };
     }
 
-    /// <summary>A shard counts as missing unless a complete copy that took part in the latest activation has replied.</summary>
+    /// <summary>A shard is missing unless a complete copy of the latest activation has replied, or its OSD may still do so.</summary>
     private IEnumerable<PeerId> FindMissingShards()
     {
         HashSet<ShardId> current =
@@ -120,7 +120,9 @@ internal sealed class StatsReporter(
                where !current.Contains(new ShardId(position))
                let holders = pg.PastIntervals.Intervals.Where(i => i.MaybeWentRw && i.Acting.Length > position)
                    .Select(i => i.Acting[position])
-               select new PeerId(holders.LastOrDefault(static o => o.IsValid, OsdId.None), new ShardId(position));
+               let last = new PeerId(holders.LastOrDefault(static o => o.IsValid, OsdId.None), new ShardId(position))
+               where !last.IsValid || !pg.Map.IsUp(last.Osd) || last == pg.Whoami || pg.Peers.Contains(last)
+               select last;
     }
 
     private bool HasAllObjects(PeerId osd) => osd == pg.Whoami

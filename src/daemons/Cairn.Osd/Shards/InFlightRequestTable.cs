@@ -16,10 +16,11 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers)
     /// <summary>The budget for requests limits payloads, and thus buffers up to this factor and this many more bytes.</summary>
     private const long UnreservedFactor = 4, UnreservedBytes = 256 << 10;
 
-    /// <summary>The limit for all other buffers. A single request may exceed it.</summary>
+    /// <summary>The limit for all other buffers. The request that has reserved first may exceed it, so that it can finish.</summary>
     private const long MaxReservedBytes = 16 << 20;
 
     private readonly Dictionary<long, ClientRequest> _requests = [];
+    private readonly List<ClientRequest> _reserving = [];
     private long _lastToken;
     private long _reservedBytes;
 
@@ -38,18 +39,20 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers)
     /// <inheritdoc cref="Pg.PgEnvironment.TryReserve"/>
     public bool TryReserve(long token, long bytes)
     {
-        if (!_requests.TryGetValue(token, out ClientRequest? request) || request.ReservedBytes > 0)
+        long more = !_requests.TryGetValue(token, out ClientRequest? request) ? 0
+            : bytes - (UnreservedFactor * request.Payload.Length) - UnreservedBytes - request.ReservedBytes;
+        if (more <= 0)
         {
             return true;
         }
 
-        long excess = Math.Max(0, bytes - (UnreservedFactor * request.Payload.Length) - UnreservedBytes);
-        if (excess > 0 && _reservedBytes > 0 && _reservedBytes + excess > MaxReservedBytes)
+        if (_reservedBytes + more > MaxReservedBytes && _reserving.Count > 0 && _reserving[0] != request)
         {
             return false;
         }
 
-        _reservedBytes += request.ReservedBytes = excess;
+        _reserving.AddRange(request!.ReservedBytes == 0 ? [request] : []);
+        (_reservedBytes, request.ReservedBytes) = (_reservedBytes + more, request.ReservedBytes + more);
         return true;
     }
 
@@ -69,7 +72,7 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers)
     /// <summary>Releases the data of a request whose reply has been sent.</summary>
     public void Release(ClientRequest request)
     {
-        _reservedBytes -= request.ReservedBytes;
+        _reservedBytes -= request.ReservedBytes > 0 && _reserving.Remove(request) ? request.ReservedBytes : 0;
         request.Allocated?.ForEach(buffers.Unregister);
         if (request.Buffer is { } buffer)
         {

@@ -28,7 +28,7 @@ internal sealed class ErasureBackend : PoolBackend
 
     /// <summary>The messages that wait for the next input, in which the writes that have just been applied are visible.</summary>
     private readonly List<(PeerId From, PgMessage Message)> _deferred = [];
-    private readonly Queue<(WaitingOp Op, Action<string?> Resume)> _waitingForMemory = [];
+    private readonly List<(WaitingOp Op, Action<string?> Resume)> _waitingForMemory = [];
 
     /// <summary>The version up to which all shards of this interval have the log. It is null until they have all been activated.</summary>
     private Eversion? _committed;
@@ -120,13 +120,16 @@ internal sealed class ErasureBackend : PoolBackend
         }
 
         Reader.OnTick();
-        if (_waitingForMemory.TryPeek(out var next))
+        if (_waitingForMemory.Count > 0)
         {
-            bool isReserved = _pg.Environment.TryReserve(next.Op.ConnectionToken, ((ShardedOp)next.Op.BackendState!).AwaitedBytes);
-            _pg.WakeAt(_pg.NowMs + (isReserved ? 0 : MemoryRetryMs));
-            if (isReserved)
+            int next = _waitingForMemory.FindIndex(
+                w => _pg.Environment.TryReserve(w.Op.ConnectionToken, ((ShardedOp)w.Op.BackendState!).AwaitedBytes));
+            _pg.WakeAt(_pg.NowMs + (next < 0 ? MemoryRetryMs : 0));
+            if (next >= 0)
             {
-                _waitingForMemory.Dequeue().Resume(null);
+                Action<string?> resume = _waitingForMemory[next].Resume;
+                _waitingForMemory.RemoveAt(next);
+                resume(null);
             }
         }
     }
@@ -174,6 +177,9 @@ internal sealed class ErasureBackend : PoolBackend
     public override bool IsReadable(ObjectId id) => !Locator.IsMissingAnywhere(id) || !_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat)
         || Locator.HasEnoughShards(Locator.FindCopies(id, stat.Version));
 
+    public override bool IsRecoverable(ObjectId id) =>
+        !_pg.Catalog.TryStat(_pg.Id, id, out ObjectStat stat) || Locator.FindRecoverySources(id, stat.Version).Count > 0;
+
     public override bool CanWriteDegraded(ObjectId id) => !Locator.IsMissingAnywhere(id);
 
     public override void BeginExecution(WaitingOp op, ObjectId id)
@@ -202,7 +208,7 @@ internal sealed class ErasureBackend : PoolBackend
         }
         else
         {
-            _waitingForMemory.Enqueue((op, callback));
+            _waitingForMemory.Add((op, callback));
             _pg.WakeAt(_pg.NowMs + MemoryRetryMs);
         }
     }

@@ -130,9 +130,13 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
             {
                 pushes.CheckRebuild(id, version, copy, TransferCursor.Start, canRebuild =>
                 {
-                    if (canRebuild)
+                    if (canRebuild || backend.Locator.IsMissingAnywhere(id)) // It may succeed once the missing shard is back.
                     {
                         _damaged.Remove((copy, id, version));
+                    }
+
+                    if (canRebuild)
+                    {
                         backend.Locator.Repair(copy, id, version);
                     }
 
