@@ -13,7 +13,8 @@ public sealed class InFlightRequestTableTests
     [Fact]
     public void Small_requests_that_need_much_memory_run_one_at_a_time_and_delay_no_others()
     {
-        InFlightRequestTable table = new(_buffers);
+        long nowMs = 0;
+        InFlightRequestTable table = new(_buffers, () => nowMs);
         OsdOp op = new(new RequestId(1, 1), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new ZeroOp(1, 1 << 20)]);
         long[] tokens = [.. Enumerable.Range(0, 3).Select(_ => table.Add(new ClientRequest(op, null!, PooledBuffer.Empty, 0)))];
 
@@ -31,5 +32,8 @@ public sealed class InFlightRequestTableTests
         Assert.True(table.TryReserve(tokens[2], 1 << 20));
         Assert.False(table.TryReserve(tokens[2], 100 << 20));
         Assert.True(table.TryReserve(tokens[1], 100 << 20));
+
+        nowMs += 5000; // The holder is stuck.
+        Assert.True(table.TryReserve(tokens[2], 100 << 20));
     }
 }

@@ -36,6 +36,8 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
     /// <summary>The memory that the PG has reserved for it, beyond what its payload accounts for.</summary>
     public long ReservedBytes { get; set; }
 
+    public long ReservedAtMs { get; set; }
+
     /// <summary>Describes the request for <c>cairn osd ops</c>.</summary>
     public ListOpsReply.Types.Op Describe(string state, long nowMs) => new()
     {

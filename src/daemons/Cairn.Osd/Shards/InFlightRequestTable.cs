@@ -8,7 +8,7 @@ namespace Cairn.Osd.Shards;
 /// <summary>
 /// The client requests that a shard's PGs are processing. Each has a token, which the PG uses to identify it in the reply.
 /// </summary>
-internal sealed class InFlightRequestTable(BufferRegistry buffers)
+internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> getNowMs)
 {
     /// <summary>Smaller arrays are cheap for the garbage collector.</summary>
     private const int MinPooledBytes = 16 << 10;
@@ -18,6 +18,9 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers)
 
     /// <summary>The limit for all other buffers. The request that has reserved first may exceed it, so that it can finish.</summary>
     private const long MaxReservedBytes = 16 << 20;
+
+    /// <summary>A request that takes longer is probably stuck in an inactive PG, and must no longer hold up those of other PGs.</summary>
+    private const long ReservationTimeoutMs = 5000;
 
     private readonly Dictionary<long, ClientRequest> _requests = [];
     private readonly List<ClientRequest> _reserving = [];
@@ -46,12 +49,22 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers)
             return true;
         }
 
+        while (_reserving is [var oldest, ..] && oldest != request && getNowMs() - oldest.ReservedAtMs >= ReservationTimeoutMs)
+        {
+            EndReservation(oldest);
+        }
+
         if (_reservedBytes + more > MaxReservedBytes && _reserving.Count > 0 && _reserving[0] != request)
         {
             return false;
         }
 
-        _reserving.AddRange(request!.ReservedBytes == 0 ? [request] : []);
+        if (request!.ReservedBytes == 0)
+        {
+            request.ReservedAtMs = getNowMs();
+            _reserving.Add(request);
+        }
+
         (_reservedBytes, request.ReservedBytes) = (_reservedBytes + more, request.ReservedBytes + more);
         return true;
     }
@@ -72,7 +85,7 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers)
     /// <summary>Releases the data of a request whose reply has been sent.</summary>
     public void Release(ClientRequest request)
     {
-        _reservedBytes -= request.ReservedBytes > 0 && _reserving.Remove(request) ? request.ReservedBytes : 0;
+        EndReservation(request);
         request.Allocated?.ForEach(buffers.Unregister);
         if (request.Buffer is { } buffer)
         {
@@ -86,4 +99,13 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers)
 
     /// <summary>Whether any client has a pending write to the object, which may be waiting for the object to be recovered.</summary>
     public bool HasPendingWrite(PgId pg, ObjectId id) => _requests.Values.Any(r => r.Op.IsWrite && r.Op.Pg == pg && id.Equals(r.Op.Object));
+
+    private void EndReservation(ClientRequest request)
+    {
+        if (request.ReservedBytes > 0)
+        {
+            _reserving.Remove(request);
+            (_reservedBytes, request.ReservedBytes) = (_reservedBytes - request.ReservedBytes, 0);
+        }
+    }
 }

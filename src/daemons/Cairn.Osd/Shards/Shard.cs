@@ -69,7 +69,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         _onFatalError = onFatalError;
         _wake = services.Clock.Time.CreateTimer(
             _ => Post(TickWorkItem.ExpiredTimers), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        var requestTable = new InFlightRequestTable(_buffers);
+        var requestTable = new InFlightRequestTable(_buffers, () => services.Clock.MonotonicMs);
         _environment = services.CreatePgEnvironment() with { Allocate = requestTable.Allocate, TryReserve = requestTable.TryReserve };
         _pgs = new PgRegistry<PgHost>(
             _environment, services.Shards.Progress, number, services.Maps.Find, static group => new PgHost(group));
