@@ -20,7 +20,8 @@ public sealed class StoreTransactionCodecTests
     private static readonly Gen<StoreOp> GenOp = Gen.OneOf(
         Gen.Const((StoreOp)new CreateCollection()),
         Gen.Const((StoreOp)new RemoveCollection()),
-        Gen.Select(Gen.Long[0, 9], Gen.UInt, Gen.UInt).Select((p, s, n) => (StoreOp)new SplitCollection(new PgId(p, s), n)),
+        Gen.Select(Gen.Long[0, 9], Gen.UInt[0, (1 << 27) - 1], Gen.Int[-1, ShardId.MaxCount - 1], Gen.UInt)
+            .Select((p, s, shard, n) => (StoreOp)new SplitCollection(new PgId(p, s, new ShardId(shard)), n)),
         GenObject.Select(o => (StoreOp)new TouchObject(o)),
         Gen.Select(GenObject, Gen.ULong, GenBytes).Select((o, at, d) => (StoreOp)new WriteData(o, at, d)),
         Gen.Select(GenObject, Gen.ULong, Gen.ULong).Select((o, at, l) => (StoreOp)new ZeroData(o, at, l)),
