@@ -313,8 +313,10 @@ def check_cluster():
     wait("the monitors wait", lambda: kubectl("logs", "-lapp=cairn-mon", check=False).count("'hold'") == 3)
     kubectl("exec", find_pod("cairn-mon", "n1"), "--", "bash", "-c",
             "cairn-mon promote --id ${NODE//./-} --conf /state/*/mon/cairn.conf --osd $ADDRESS:6801 --yes-i-really-mean-it")
-    for node in 1, 2, 3:
-        kube("on", node, "bash", "-c", f"cd /var/lib/cairn-pods; [ {node} = 1 ] || rm -r */mon/mon.*; rm hold")
+    for node in 2, 3:
+        kube("on", node, "bash", "-c", "cd /var/lib/cairn-pods; rm -r */mon/mon.* hold")
+    wait("two monitors run without a quorum", lambda: kubectl("logs", "-lapp=cairn-mon", check=False).count("is listening on") == 2)
+    kube("on", 1, "rm", "/var/lib/cairn-pods/hold")
     install(values, "--no-hooks", "--wait", "--wait-for-jobs", "--timeout=15m")
     assert get_quorum() == ["n1", "n2", "n3"]
     ok("the quorum was restored from one monitor")
