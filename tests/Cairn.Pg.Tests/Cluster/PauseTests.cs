@@ -8,7 +8,7 @@ namespace Cairn.Pg.Tests.Cluster;
 /// <summary>Operations wait while a snapshot is created of namespaces that have several writers.</summary>
 public sealed class PauseTests
 {
-    private readonly TestCluster _cluster = new(4, 0, 1, 2);
+    private readonly TestCluster _cluster = new(4, 2, new PgOptions { MinLogEntries = 4, LogTrimBatch = 1, DupsTracked = 4 }, [0, 1, 2]);
 
     public PauseTests() => _cluster.Run();
 
@@ -47,6 +47,25 @@ public sealed class PauseTests
         ulong write = Write();
         Resume(_cluster.FindReply(request)!.Version);
         Assert.NotNull(_cluster.FindReply(write));
+    }
+
+    [Fact]
+    public void A_paused_resend_is_not_executed_after_its_original_has_been_trimmed_from_the_log()
+    {
+        Eversion first = Pause();
+        ulong original = _cluster.Submit("a", new AppendOp("once"u8.ToArray()));
+        Eversion second = Pause();
+        _cluster.Resend(original, "a", new AppendOp("once"u8.ToArray()));
+        Resume(first);
+        _cluster.Namespace = "other";
+        for (int i = 0; i < 20; i++)
+        {
+            _cluster.Write($"other{i}", "");
+        }
+
+        _cluster.Namespace = "";
+        Resume(second);
+        Assert.Equal("once", _cluster.Read("a"));
     }
 
     [Fact]

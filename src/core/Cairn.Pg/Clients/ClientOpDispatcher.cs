@@ -54,7 +54,7 @@ internal sealed class ClientOpDispatcher
 
     public bool HasReadsWaiting => _reads.HasWaitingOps;
 
-    public int WaitingCount => _waitingForActive.Count + _pauseTracker.HeldCount + _locks.WaitingCount;
+    public int WaitingCount => _waitingForActive.Count + _locks.WaitingCount;
 
     private bool CanServe => _pg.IsActive && _pg.HasMinSize && _lease.CanServe && !_pg.Map.Flags.HasFlag(OsdMapFlags.Pause);
 
@@ -89,7 +89,6 @@ internal sealed class ClientOpDispatcher
             .. _reads.TakeInProgressReads(),
             .. _locks.All.SelectMany(static g => g.Value.Waiting),
             .. _reads.TakePendingListOps(),
-            .. _pauseTracker.Held,
             .. _waitingForActive, // These arrived last: during a cluster pause, for example, earlier operations are still running.
         ];
         _requeued.Clear();
@@ -167,11 +166,7 @@ internal sealed class ClientOpDispatcher
     /// <summary>
     /// Called when a replica's OSD is full. Writes that are waiting for an object to be recovered there can now be rejected immediately.
     /// </summary>
-    public void OnReplicaFull()
-    {
-        ObjectId[] awaited = [.. _locks.All.Where(static g => g.Value.Waiting.Count > 0).Select(static g => g.Key)];
-        Array.ForEach(awaited, _locks.RetryWaiting);
-    }
+    public void OnReplicaFull() => _locks.RetryAllWaiting();
 
     /// <summary>
     /// Rejects waiting operations whose client has been blocklisted or fenced or has lost a capability, because they might otherwise wait
@@ -251,10 +246,8 @@ internal sealed class ClientOpDispatcher
                 op.InDoubtSinceMs = null; // It was not applied, and from now on the log records its outcome.
             }
 
-            if (!_pauseTracker.TryHold(op))
-            {
-                _locks.RunOrEnqueue(op, id.HeadId);
-            }
+            op.NewestPause = _pauseTracker.Newest;
+            _locks.RunOrEnqueue(op, id.HeadId);
         }
         else if (op.Op.Steps[0] is PauseOp pause)
         {
@@ -282,7 +275,7 @@ internal sealed class ClientOpDispatcher
     {
         bool mustWait = lockState.Exclusive is not null || (op.NeedsQuiesce && lockState.WritesInFlight > 0)
             || (op.IsWrite ? ConflictsWithRead(op, id, lockState) : lockState.OverlapsWrite(op.Range));
-        if (mustWait || _locks.TryDeferUntilWriteVisible(id, lockState))
+        if (mustWait || _pauseTracker.IsPaused(op) || _locks.TryDeferUntilWriteVisible(id, lockState))
         {
             return false;
         }

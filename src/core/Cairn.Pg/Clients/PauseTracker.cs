@@ -7,9 +7,9 @@ namespace Cairn.Pg.Clients;
 
 /// <summary>Holds operations while a snapshot is created of namespaces that have several writers (see <see cref="PauseOp"/>).</summary>
 /// <remarks>
-/// An operation waits only for the pauses that were active when it arrived, so overlapping pauses cannot starve it. Reads wait too, which
-/// keeps the operations on an object in order. Pauses are not persisted: they end with the interval, and the client finds out from the
-/// reply to its <see cref="ResumeOp"/>.
+/// An operation waits only for the pauses that were active when it arrived, so overlapping pauses cannot starve it. It waits in its
+/// object's queue, where a resend learns that its original has been executed. Pauses are not persisted: they end with the interval, and the
+/// client finds out from the reply to its <see cref="ResumeOp"/>.
 /// </remarks>
 internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplySender replies)
 {
@@ -18,14 +18,8 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
     /// <summary>The active pauses, oldest first.</summary>
     private readonly List<Pause> _active = [];
 
-    /// <summary>The held operations in order of arrival, each with the number of the newest pause at that time.</summary>
-    private List<(WaitingOp Op, ulong Newest)> _held = [];
-
-    private ulong _newest;
-
-    public int HeldCount => _held.Count;
-
-    public IEnumerable<WaitingOp> Held => _held.Select(static h => h.Op);
+    /// <summary>The number of the newest pause.</summary>
+    public ulong Newest { get; private set; }
 
     public void HandlePause(WaitingOp op, PauseOp step)
     {
@@ -48,7 +42,7 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
         }
 
         // The id is unique: no other primary uses this epoch, and neither does this OSD after a restart.
-        var name = new Eversion(pg.Map.Epoch, ++_newest);
+        var name = new Eversion(pg.Map.Epoch, ++Newest);
         _active.Add(new Pause(name, op.Id, op.Client.Entity, [.. step.PausedNamespaces], pg.NowMs + PauseOp.TimeoutMs));
         replies.Send(op, OpStatus.Ok, name, [StepResult.Done], "");
     }
@@ -62,57 +56,32 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
         }
 
         replies.Send(op, OpStatus.Ok, step.Pause, [StepResult.Done], "");
-        ReleaseUnpausedOps();
+        locks.RetryAllWaiting();
     }
 
-    /// <returns>False if no pause applies to the operation.</returns>
-    public bool TryHold(WaitingOp op)
+    public bool IsPaused(WaitingOp op)
     {
-        if (_active.Count == 0 || !IsPaused(op, _newest))
+        foreach (Pause pause in _active)
         {
-            return false;
+            if (pause.Name.Version <= op.NewestPause
+                && pause.Namespaces.Contains(StripeNamespace.GetParentNamespace(op.Op.Object!.Namespace)))
+            {
+                return true;
+            }
         }
 
-        _held.Add((op, _newest));
-        return true;
+        return false;
     }
 
     public void OnTick()
     {
         if (_active.Count > 0 && _active.RemoveAll(p => p.UntilMs <= pg.NowMs) > 0)
         {
-            ReleaseUnpausedOps();
+            locks.RetryAllWaiting();
         }
     }
 
-    public void Clear()
-    {
-        _active.Clear();
-        _held.Clear();
-    }
-
-    private bool IsPaused(WaitingOp op, ulong newest)
-    {
-        string ns = StripeNamespace.GetParentNamespace(op.Op.Object!.Namespace);
-        return _active.Exists(p => p.Name.Version <= newest && p.Namespaces.Contains(ns));
-    }
-
-    private void ReleaseUnpausedOps()
-    {
-        List<(WaitingOp Op, ulong Newest)> held = _held;
-        _held = [];
-        foreach ((WaitingOp op, ulong newest) in held)
-        {
-            if (IsPaused(op, newest))
-            {
-                _held.Add((op, newest));
-            }
-            else
-            {
-                locks.RunOrEnqueue(op, op.Op.Object!.HeadId);
-            }
-        }
-    }
+    public void Clear() => _active.Clear();
 
     private sealed record Pause(Eversion Name, RequestId Request, string Entity, HashSet<string> Namespaces, long UntilMs);
 }

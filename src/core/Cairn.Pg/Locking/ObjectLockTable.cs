@@ -112,6 +112,9 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         }
     }
 
+    public void RetryAllWaiting() =>
+        Array.ForEach([.. _states.Where(static g => g.Value.Waiting.Count > 0).Select(static g => g.Key)], RetryWaiting);
+
     /// <summary>
     /// Whether the object's newest write is not visible in the catalog yet. If so, the waiting operations are retried on the next tick.
     /// </summary>

@@ -36,6 +36,9 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     /// </summary>
     public long? InDoubtSinceMs { get; set; }
 
+    /// <summary>The number of the newest pause when the operation was started. Later pauses do not delay it.</summary>
+    public ulong NewestPause { get; set; }
+
     /// <summary>What the pool's backend keeps between executions of the operation.</summary>
     public object? BackendState { get; set; }
 
