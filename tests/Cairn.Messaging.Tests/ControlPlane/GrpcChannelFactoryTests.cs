@@ -48,6 +48,22 @@ public sealed class GrpcChannelFactoryTests : IDisposable
         Array.ForEach(channels, static channel => channel.Dispose());
     }
 
+    [Fact]
+    public async Task A_daemon_that_never_completes_the_handshake_is_unavailable_and_is_named()
+    {
+        using TcpListener frozen = new(IPAddress.Loopback, 0);
+        frozen.Start();
+        HostPort address = new("127.0.0.1", ((IPEndPoint)frozen.LocalEndpoint).Port);
+        using GrpcChannel channel = GrpcChannelFactory.Create(
+            address, _cluster.IssueIdentity(EntityName.Client("admin")), EntityType.Monitor, TimeSpan.FromMilliseconds(50));
+
+        RpcException failure = await Assert.ThrowsAsync<RpcException>(
+            async () => await new MonitorService.MonitorServiceClient(channel).ProbeAsync(new ProbeRequest(), new CallOptions()));
+
+        Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
+        Assert.Contains(address.ToString(), failure.Status.Detail, StringComparison.Ordinal);
+    }
+
     private static async Task<bool> CallUntilAnsweredAsync(GrpcChannel channel, CancellationToken stop)
     {
         MonitorService.MonitorServiceClient monitor = new(channel);
@@ -60,7 +76,7 @@ public sealed class GrpcChannelFactoryTests : IDisposable
                     new Command(), new CallOptions(deadline: DateTime.UtcNow + Hang.Limit).WithWaitForReady());
                 return true;
             }
-            catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.Cancelled)
+            catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable)
             {
                 // The connection was refused or timed out; retry.
             }

@@ -5,6 +5,7 @@ using System.Security.Cryptography.X509Certificates;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Security;
+using Grpc.Core;
 using Grpc.Net.Client;
 
 namespace Cairn.Messaging.ControlPlane;
@@ -60,7 +61,7 @@ public static class GrpcChannelFactory
         };
         return GrpcChannel.ForAddress($"https://{address}", new GrpcChannelOptions
         {
-            HttpHandler = new ActAs.PathRewriter(handler),
+            HttpHandler = new ActAs.PathRewriter(new ConnectTimeoutTranslator(handler)),
             DisposeHttpClient = true,
             MaxReceiveMessageSize = MaxMessageBytes,
             MaxSendMessageSize = MaxMessageBytes,
@@ -103,6 +104,23 @@ public static class GrpcChannelFactory
         {
             socket.Dispose();
             throw;
+        }
+    }
+
+    /// <summary>Makes a connect timeout <c>Unavailable</c>. gRPC would report it as a cancellation without a message.</summary>
+    private sealed class ConnectTimeoutTranslator(HttpMessageHandler inner) : DelegatingHandler(inner)
+    {
+        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            try
+            {
+                return await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
+            }
+            catch (OperationCanceledException e) when (e.InnerException is TimeoutException && !cancellationToken.IsCancellationRequested)
+            {
+                TimeoutException cause = new($"timed out connecting to {request.RequestUri!.Authority}");
+                throw new RpcException(new Status(StatusCode.Unavailable, cause.Message, cause));
+            }
         }
     }
 }
