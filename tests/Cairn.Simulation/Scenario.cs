@@ -18,6 +18,9 @@ public sealed partial record Scenario
     /// <summary>A workload that writes to objects while snapshots are created, or null.</summary>
     public SnapshotWorkload? Snapshots { get; init; }
 
+    /// <summary>The workload of a replicated pool that shares the OSDs of an erasure-coded main pool, or null.</summary>
+    public ObjectWorkload? ReplicatedNeighbor { get; init; }
+
     public required IReadOnlyList<IFault> Faults { get; init; }
 
     /// <summary>The simulated duration of the fault phase, in microseconds.</summary>
@@ -104,6 +107,11 @@ public sealed partial record Scenario
                 OlderReleaseShare = 0,
                 Pg = scenario.Cluster.Pg with { MinPendingObjectBytes = 1 << (int)random.NextInRange(0, 12) },
             },
+
+            // A volume workload adds its own replicated pool.
+            ReplicatedNeighbor = scenario.Workload is ObjectWorkload
+                ? new ObjectWorkload(Clients: 2, Objects: 8, Outstanding: 1, ThinkMaxUs: 1_500_000, LargeBytes: 6_000)
+                : null,
 
             // With a single parity shard, a write while one OSD is down has no redundancy, and may outlive a lost disk.
             Faults = [.. scenario.Faults.Where(f => m > 1 || scenario.IsDisaster || f is not DiskLossFault)],

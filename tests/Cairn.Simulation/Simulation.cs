@@ -21,6 +21,8 @@ public sealed class Simulation
     /// <summary>The main pool of a simulation.</summary>
     public const long PoolId = 1;
 
+    private const long NeighborPoolId = 2;
+
     /// <summary>Far more than the busiest seeds need. Exceeding it indicates a livelock.</summary>
     private const long EventsMax = 20_000_000;
 
@@ -75,6 +77,7 @@ public sealed class Simulation
         RunUntil(4_000_000);
         long faultsEnd = _simCluster.Events.NowUs + _scenario.FaultsUs;
         _scenario.Workload.Start(_simCluster, _random.Fork(), PoolId, faultsEnd + 5_000_000);
+        _scenario.ReplicatedNeighbor?.Start(_simCluster, _random.Fork(), NeighborPoolId, faultsEnd + 5_000_000);
         foreach (IFault fault in _scenario.Faults)
         {
             fault.Start(_simCluster, _random.Fork(), faultsEnd);
@@ -103,6 +106,7 @@ public sealed class Simulation
         RunUntil(_simCluster.Events.NowUs + 5_000_000);
         _violations.AddRange(new CorruptionChecker().Check(_simCluster));
         _scenario.Workload.Finish(_simCluster, PoolId);
+        _scenario.ReplicatedNeighbor?.Finish(_simCluster, NeighborPoolId);
         _scenario.Snapshots?.Finish(_simCluster, PoolId);
         if (!RunUntilStable(_simCluster.Events.NowUs + _scenario.CleanWithinUs))
         {
@@ -150,6 +154,10 @@ public sealed class Simulation
         (command.PoolCreate.Kind, command.PoolCreate.DataShards, command.PoolCreate.StripeUnitBytes) =
             (options.DataShards > 0 ? PoolKind.Erasure : PoolKind.Replicated, (uint)options.DataShards, (uint)options.StripeUnitBytes);
         _simCluster.Monitor.Submit(command);
+        if (_scenario.ReplicatedNeighbor is not null)
+        {
+            _simCluster.Monitor.Submit(SimCommands.CreatePool("neighbor", pgNum: 1, size: 3, minSize: 2));
+        }
     }
 
     // The cluster is stable when it has been clean, with all operations answered, for a short while.
