@@ -35,6 +35,41 @@ public sealed class BitFlipTests
         await FlipAndCheck(storage, content, Flips);
     }
 
+    /// <summary>A length of several pages makes the store read the block again, and so does a failed read or a wrong checksum.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_wrong_block_length_in_the_index_is_reported_instead_of_read_forever(bool failsEverySecondRead)
+    {
+        const int PageBytes = 4096, BitWorthOnePage = (4 * 8) + 12;
+        FaultStorage filled = (await PopulatedStorage.Create(Options, clean: true)).Storage;
+        string table = filled.Names.Where(static n => n.Key.StartsWith("index/", StringComparison.Ordinal)).MaxBy(n => n.Value.Length).Key;
+        int reported = 0;
+        for (int page = 0; page < filled.Names[table].Length / PageBytes; page++)
+        {
+            (FaultStorage storage, int reads) = (filled.Copy(), 0);
+            storage.Names[table].Flip((page * PageBytes * 8) + BitWorthOnePage);
+            storage.Fault = (call, file) =>
+            {
+                Assert.True(call != DiskCall.Read || file != table || ++reads < 1000, $"page {page} is read again and again");
+                if (call == DiskCall.Read && file == table && failsEverySecondRead && reads % 2 == 1)
+                {
+                    throw new IOException("bad sector");
+                }
+            };
+            try
+            {
+                await ObjectStore.Open(storage, Options).CloseWithoutCheckpointAsync();
+            }
+            catch (StoreFailedException)
+            {
+                reported++;
+            }
+        }
+
+        Assert.NotEqual(0, reported);
+    }
+
     private static async Task FlipAndCheck(FaultStorage filled, string expected, int flips)
     {
         var random = new Random(flips);

@@ -38,15 +38,17 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
             range.IsUsed = true;
             ReadOnlySpan<byte> bytes = range.Bytes[((page - range.Page) * BlockFrame.PageBytes)..];
             int pages = range.Error is null ? BlockFrame.ReadPageCount(bytes, table, page) : 0;
+            bool isLastAttempt = range.IsDirect && range.Page == page && (range.Pages == 1 || range.IsLastAttempt);
             if (pages * BlockFrame.PageBytes > bytes.Length)
             {
-                range = Add(table, page, Math.Max(pages, readPages), range.IsDirect);
+                range = Add(table, page, isLastAttempt ? pages : Math.Max(pages, readPages), range.IsDirect);
+                range.IsLastAttempt = isLastAttempt;
             }
             else if (pages > 0 && !(payload = BlockFrame.Open(bytes[..(pages * BlockFrame.PageBytes)])).IsEmpty)
             {
                 return true;
             }
-            else if (range.IsDirect && range.Page == page && range.Pages <= Math.Max(pages, 1))
+            else if (isLastAttempt)
             {
                 throw new StoreFailedException(
                     $"the index is corrupt: {range.Error?.Message ?? "checksum mismatch"} in {IndexTable.GetFileName(table.Id)} "
@@ -181,6 +183,9 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         public bool IsRead { get; set; }
 
         public bool IsUsed { get; set; }
+
+        /// <summary>Whether this reads exactly one block of several pages, directly, so that there is nothing left to try.</summary>
+        public bool IsLastAttempt { get; set; }
 
         /// <summary>Why the read failed. That is harmless if a merge has deleted the table, which is then no longer used.</summary>
         public Exception? Error { get; private set; }
