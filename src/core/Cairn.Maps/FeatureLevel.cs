@@ -34,9 +34,6 @@ public static class FeatureLevel
     /// <summary>Pools can be erasure-coded.</summary>
     public const uint ErasureCoding = 12;
 
-    /// <summary>The monitors store secrets, and the map has the connection mode and the other encryption settings.</summary>
-    public const uint Encryption = 13;
-
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = Encryption;
+    public const uint Latest = ErasureCoding;
 }

@@ -75,11 +75,6 @@ public static class FeatureGates
     /// <summary>Erasure-coded pools can be created, after which an OSD whose release does not know them can no longer come up.</summary>
     public const uint ErasureCoding = FeatureLevel.ErasureCoding;
 
-    /// <summary>
-    /// The monitors store secrets. Once the map has encryption settings, an OSD whose release would ignore them can no longer come up.
-    /// </summary>
-    public const uint Encryption = FeatureLevel.Encryption;
-
     /// <summary>The highest feature level that this release can apply.</summary>
     public const uint Latest = FeatureLevel.Latest;
 
@@ -95,7 +90,6 @@ public static class FeatureGates
         Administration => "draining, replacing and removing OSDs, roles, CA rotation",
         Publications => "volumes for Kubernetes",
         ErasureCoding => "erasure-coded pools",
-        Encryption => "encrypted OSDs, secrets, changing the connection mode",
         _ => $"the features of level {level}",
     };
 

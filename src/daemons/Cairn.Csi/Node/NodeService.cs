@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text;
 using Cairn.Csi.Wire;
 using Cairn.Linux;
 using Cairn.Volumes;
@@ -17,8 +16,6 @@ namespace Cairn.Csi.Node;
 internal sealed class NodeService(
     string client, ClusterVolumes cluster, VolumeAttacher attacher, FileSystems fileSystems, TimeProvider time) : Wire.Node.NodeBase
 {
-    private const string PassphraseKey = "passphrase";
-
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     public override Task<NodeGetInfoResponse> NodeGetInfo(NodeGetInfoRequest request, ServerCallContext context) =>
@@ -48,7 +45,7 @@ internal sealed class NodeService(
             throw Refused($"volume {volume} is published for writing on several nodes, so it cannot be mounted");
         }
 
-        VolumeAttachment device = await AttachAsync(id, pool, volume, publication, request, token);
+        VolumeAttachment device = await AttachAsync(id, volume, publication, path, token);
         if (mode.FileSystem is null)
         {
             // What the pod writes must not be taken for the remains of an interrupted mkfs.
@@ -102,12 +99,7 @@ internal sealed class NodeService(
 
         // The kubelet considers a volume staged even if it has been on another node since. The page cache would then be stale.
         await NodeStageVolume(
-            new()
-            {
-                VolumeId = request.VolumeId, StagingTargetPath = staging, VolumeCapability = request.VolumeCapability,
-                Secrets = { request.Secrets },
-            },
-            context);
+            new() { VolumeId = request.VolumeId, StagingTargetPath = staging, VolumeCapability = request.VolumeCapability }, context);
 
         VolumeAttachment? device = await FindDeviceAsync(id, token);
         Mount? staged = device is null || mode.FileSystem is null ? null : await FindMountAsync(device, staging, token);
@@ -188,13 +180,11 @@ internal sealed class NodeService(
         }
 
         // cairn-nbd learns the new size from its next heartbeat.
-        while ((device.Encrypted ?? device).Size < size)
+        while (device.Size < size)
         {
             await Task.Delay(PollInterval, time, token);
             device = await FindDeviceAsync(CsiId.Parse(request.VolumeId)!, token) ?? throw Refused("the volume has been detached");
         }
-
-        device = await VolumeAttacher.GrowAsync(device, token);
 
         // The pod's mount may be read-only.
         string path = request.StagingTargetPath.Length > 0 ? request.StagingTargetPath : request.VolumePath;
@@ -251,32 +241,14 @@ internal sealed class NodeService(
     }
 
     private async Task<VolumeAttachment> AttachAsync(
-        CsiId id, VolumePool pool, VolumeInfo volume, VolumePublication publication, NodeStageVolumeRequest request,
-        CancellationToken token)
+        CsiId id, VolumeInfo volume, VolumePublication publication, string path, CancellationToken token)
     {
-        VolumeAttachment? old = await FindSettledDeviceAsync(id, token);
-        if (old is not null && (old.IsReadOnly != publication.IsReadOnly || IsFenced(old)))
+        if (await FindSettledDeviceAsync(id, token) is { } old && (old.IsReadOnly != publication.IsReadOnly || IsFenced(old)))
         {
-            await UnstageAsync(id, request.StagingTargetPath, token);
-            old = null;
+            await UnstageAsync(id, path, token);
         }
 
-        // A passphrase alone also means encryption. Ignoring it would store plaintext for a tenant who expects otherwise.
-        bool isEncrypted = request.Secrets.Count > 0 || volume.Labels.ContainsKey(Controller.ControllerService.EncryptedLabel);
-        byte[]? passphrase = !isEncrypted || old?.Encrypted is not null ? null
-            : request.Secrets.TryGetValue(PassphraseKey, out string? text) ? Encoding.UTF8.GetBytes(text)
-            : throw Invalid(
-                $"volume {volume} needs a Secret with the key '{PassphraseKey}'; its storage class must name that as both the node stage "
-                + "secret and the node publish secret");
-        if (passphrase is not null && !publication.IsReadOnly)
-        {
-            await using Volumes.Volume content =
-                await (publication.HasSeveralWriters ? pool.OpenSharedAsync(volume, token) : pool.OpenAsync(volume, false, token));
-            await content.FormatLuksAsync(passphrase, token);
-        }
-
-        VolumeAttachOptions options =
-            new() { IsReadOnly = publication.IsReadOnly, IsShared = publication.HasSeveralWriters, Passphrase = passphrase };
+        VolumeAttachOptions options = new() { IsReadOnly = publication.IsReadOnly, IsShared = publication.HasSeveralWriters };
         VolumeAttachment device = await attacher.AttachAsync($"{volume}", options, token);
         return device.Id == volume.Id ? device : throw Error(StatusCode.Aborted, $"volume {volume} has just been renamed");
     }
@@ -285,8 +257,7 @@ internal sealed class NodeService(
     private async Task UnstageAsync(CsiId id, string path, CancellationToken token)
     {
         await Mount.RemoveAsync(path, token);
-        if (await FindDeviceAsync(id, token) is { } device
-            && (device.Encrypted is not null || device.ProblemCode != ErrorCode.VolumeMounted.GetName()))
+        if (await FindDeviceAsync(id, token) is { } device && device.ProblemCode != ErrorCode.VolumeMounted.GetName())
         {
             // A bind mount of a device node does not keep the device open, and would give its pod the next volume with that number. The
             // kubelet keeps it open with a loop device, but only while it knows of the pod.

@@ -35,11 +35,6 @@ internal static class OsdCommandLine
         root.Subcommands.Add(DiskCommands.CreateZapCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(StoreCommands.Create(
             [IdOption, ConfOption, SetOption], parsed => LoadConfig(parsed).GetText("osd_data"), RunWithErrorHandlingAsync));
-        foreach (Command command in LuksCommands.Create([IdOption, ConfOption, SetOption], LoadConfig, RunWithErrorHandlingAsync))
-        {
-            root.Subcommands.Add(command);
-        }
-
         root.HelpName = "cairn-osd";
         return root;
     }

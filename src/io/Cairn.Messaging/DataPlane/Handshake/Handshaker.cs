@@ -1,4 +1,5 @@
 using System.Net.Security;
+using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
@@ -16,9 +17,8 @@ namespace Cairn.Messaging.DataPlane.Handshake;
 /// Performs the handshake on a connected socket: the banner, TLS in secure mode, then Hello, HelloReply and AuthProof. In crc mode, both
 /// ends sign both hello messages, including their nonces, so a recorded handshake cannot be replayed.
 /// </summary>
-/// <remarks>The connection is secure if either end requires that, so the unauthenticated banners can never lower the mode.</remarks>
 /// <param name="plain">The channel on the socket. The handshaker takes ownership of it.</param>
-internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneOptions options)
+internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort remote, DataPlaneOptions options)
 {
     /// <summary>Fits in a connection's initial receive buffer, so unauthenticated peers cannot make that buffer grow.</summary>
     private const int MaxHandshakeFrameBytes = 15 << 10;
@@ -30,7 +30,6 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     private const int MaxRefusalChars = 500;
 
     private IByteChannel _channel = plain;
-    private DataPlaneMode _mode = options.RequiredMode;
     private FrameReader? _reader;
     private X509Certificate2? _tlsPeer;
 
@@ -41,11 +40,9 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     public async Task<HandshakeResult> InitiateAsync(EntityName? target, CancellationToken cancellationToken)
     {
         _reader = new FrameReader(_channel);
-        await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
-        DataPlaneMode accepted = await ReadBannerAsync(cancellationToken).ConfigureAwait(false);
-        _mode = accepted >= _mode ? accepted : throw new HandshakeException(
-            HandshakeFailure.WrongMode, "ms_mode mismatch: the peer uses crc, but this process requires secure");
-        if (_mode == DataPlaneMode.Secure)
+        await _channel.SendAsync(Banner.Encode(options.Mode), cancellationToken).ConfigureAwait(false);
+        await ReadAndValidateBannerAsync(cancellationToken).ConfigureAwait(false);
+        if (options.Mode == DataPlaneMode.Secure)
         {
             await StartTlsAsync(stream => stream.AuthenticateAsClientAsync(CreateClientTlsOptions(), cancellationToken)).ConfigureAwait(
                 false);
@@ -74,17 +71,17 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         _reader = new FrameReader(_channel);
         try
         {
-            _mode = await ReadBannerAsync(cancellationToken).ConfigureAwait(false) == DataPlaneMode.Secure ? DataPlaneMode.Secure : _mode;
+            await ReadAndValidateBannerAsync(cancellationToken).ConfigureAwait(false);
         }
-        catch (HandshakeException e) when (e.Reason == HandshakeFailure.WrongVersion)
+        catch (HandshakeException e) when (e.Reason is HandshakeFailure.WrongMode or HandshakeFailure.WrongVersion)
         {
-            // Send our banner so that the initiator can see that the version differs.
-            await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
+            // Send our banner so that the initiator can see whether the mode or the version differs.
+            await _channel.SendAsync(Banner.Encode(options.Mode), cancellationToken).ConfigureAwait(false);
             throw;
         }
 
-        await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
-        if (_mode == DataPlaneMode.Secure)
+        await _channel.SendAsync(Banner.Encode(options.Mode), cancellationToken).ConfigureAwait(false);
+        if (options.Mode == DataPlaneMode.Secure)
         {
             await StartTlsAsync(stream => stream.AuthenticateAsServerAsync(CreateServerTlsOptions(), cancellationToken)).ConfigureAwait(
                 false);
@@ -149,9 +146,12 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         _reader.MaxPayload = 0;
     }
 
-    private async Task<DataPlaneMode> ReadBannerAsync(CancellationToken cancellationToken) => Banner.Decode(
-        await _reader!.ReadRawAsync(Banner.Bytes, cancellationToken).ConfigureAwait(false)
-        ?? throw new HandshakeException(HandshakeFailure.NotCairn, "the peer closed the connection before sending its banner"));
+    private async Task ReadAndValidateBannerAsync(CancellationToken cancellationToken)
+    {
+        byte[] banner = await _reader!.ReadRawAsync(Banner.Bytes, cancellationToken).ConfigureAwait(false)
+            ?? throw new HandshakeException(HandshakeFailure.NotCairn, "the peer closed the connection before sending its banner");
+        Banner.Validate(banner, options.Mode);
+    }
 
     private ByteString CreateHello(string target) => new Hello
     {
@@ -159,9 +159,9 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         Entity = options.Identity.Name.ToString(),
         Target = target,
         Version = Banner.ProtocolVersion,
-        Mode = (uint)_mode,
+        Mode = (uint)options.Mode,
         Nonce = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(NonceBytes)),
-        Certificate = _mode == DataPlaneMode.Crc ? ByteString.CopyFrom(options.Identity.Certificate.RawData) : ByteString.Empty,
+        Certificate = options.Mode == DataPlaneMode.Crc ? ByteString.CopyFrom(options.Identity.Certificate.RawData) : ByteString.Empty,
     }.ToByteString();
 
     private static Hello ParseHello(ByteString bytes)
@@ -186,7 +186,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
                 $"fsid mismatch: the peer belongs to cluster {peerFsid}, but this process belongs to {options.Fsid}");
         }
 
-        if (hello.Version != Banner.ProtocolVersion || hello.Mode != (uint)_mode || hello.Nonce.Length != NonceBytes)
+        if (hello.Version != Banner.ProtocolVersion || hello.Mode != (uint)options.Mode || hello.Nonce.Length != NonceBytes)
         {
             throw new HandshakeException(HandshakeFailure.WrongVersion, "the peer's Hello frame does not match its banner");
         }
@@ -229,7 +229,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     }
 
     private ByteString Sign(ReadOnlySpan<byte> role, ReadOnlySpan<byte> initiator, ReadOnlySpan<byte> acceptor) =>
-        _mode == DataPlaneMode.Secure
+        options.Mode == DataPlaneMode.Secure
             ? ByteString.Empty
             : ByteString.CopyFrom(options.Identity.Sign(HandshakeTranscript.Build(role, initiator, acceptor)));
 
@@ -247,18 +247,18 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
 
     private async Task StartTlsAsync(Func<SslStream, Task> authenticate)
     {
-        TlsChannel channel = new(_channel);
-        _channel = channel;
+        SslStream stream = new(new NetworkStream(socket, ownsSocket: false), leaveInnerStreamOpen: false);
+        _channel = new TlsChannel(socket, stream);
         try
         {
-            await authenticate(channel.Tls).ConfigureAwait(false);
+            await authenticate(stream).ConfigureAwait(false);
         }
         catch (AuthenticationException e)
         {
             throw new HandshakeException(HandshakeFailure.NotAuthenticated, $"TLS handshake failed: {e.Message}", e);
         }
 
-        _tlsPeer = channel.Tls.RemoteCertificate as X509Certificate2
+        _tlsPeer = stream.RemoteCertificate as X509Certificate2
             ?? throw new HandshakeException(HandshakeFailure.NotAuthenticated, "the peer did not present a certificate");
         _reader!.Dispose();
         _reader = new FrameReader(_channel);
