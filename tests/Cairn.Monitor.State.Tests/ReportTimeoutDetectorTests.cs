@@ -44,6 +44,36 @@ public sealed class ReportTimeoutDetectorTests
         Assert.Empty(Simulate(world, seconds: 600, reports: static _ => true, repliesToPeers: static i => i != 0, witnesses: [1]));
     }
 
+    /// <summary>None of the peer's processes lives long enough to report the hung OSD. Found by simulator seed 4220.</summary>
+    [Fact]
+    public void A_peer_in_a_crash_loop_does_not_keep_a_silent_OSD_up()
+    {
+        World world = World.WithOsds(2);
+        HashSet<int> down = [];
+        for (int run = 0; run < 7; run++)
+        {
+            down.UnionWith(Simulate(world, seconds: 3, reports: static i => i != 0, repliesToPeers: static i => i != 0, isFresh: run == 0));
+            world.MarkDown(1);
+            world.Reboot(1);
+        }
+
+        Assert.Equal([0], down);
+    }
+
+    [Fact]
+    public void A_restarted_peer_keeps_an_OSD_up_once_it_has_had_time_to_report_it()
+    {
+        World world = World.WithOsds(3);
+        foreach (int peer in (int[])[1, 2, 1])
+        {
+            Assert.Empty(Simulate(world, seconds: 30, reports: static i => i != 0, repliesToPeers: static _ => true, isFresh: false));
+            world.MarkDown(peer);
+            world.Reboot(peer);
+        }
+
+        Assert.Empty(Simulate(world, seconds: 30, reports: static i => i != 0, repliesToPeers: static _ => true, isFresh: false));
+    }
+
     [Fact]
     public void The_nodown_flag_prevents_marking_OSDs_down()
     {
@@ -52,15 +82,16 @@ public sealed class ReportTimeoutDetectorTests
         Assert.Empty(Simulate(world, seconds: 60, reports: static _ => false, repliesToPeers: static _ => false));
     }
 
+    /// <param name="isFresh">Whether all OSDs report once at the start.</param>
     /// <returns>The OSDs that were marked down.</returns>
     private HashSet<int> Simulate(
-        World world, int seconds, Func<int, bool> reports, Func<int, bool> repliesToPeers, int[]? witnesses = null)
+        World world, int seconds, Func<int, bool> reports, Func<int, bool> repliesToPeers, int[]? witnesses = null, bool isFresh = true)
     {
         HashSet<int> down = [];
         int[] all = [.. Enumerable.Range(0, world.Map.Osds.Length)];
         for (int second = 0; second <= seconds; second++)
         {
-            foreach (int osd in all.Where(i => second == 0 || reports(i)))
+            foreach (int osd in all.Where(i => (isFresh && second == 0) || reports(i)))
             {
                 _stats.Record(
                     world.Map,

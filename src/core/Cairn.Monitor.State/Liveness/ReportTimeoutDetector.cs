@@ -28,12 +28,13 @@ public sealed class ReportTimeoutDetector
         }
 
         HashSet<OsdId> reporting = [.. reportAges.Where(q => q.Ms < options.ReportTimeoutMs).Select(static q => q.Osd)];
-        HashSet<int> watched = [.. reporting.SelectMany(osd => stats.GetOsdStat(osd)?.HeartbeatPeers ?? [])];
+        Dictionary<int, long> watchedSinceMs = GetWatchStartTimes(reporting, stats, options);
         var changes = ImmutableArray.CreateBuilder<OsdMarkDown>();
         foreach ((OsdId osd, long reportAgeMs) in reportAges.Where(q => !reporting.Contains(q.Osd)))
         {
             string? confirmed = failures.FindReporter(osd, reporting) is { } reporter ? $", and {reporter} reports no heartbeat reply"
-                : !watched.Contains(osd.Value) ? ", and no heartbeat peer is available to confirm the failure"
+                : watchedSinceMs.GetValueOrDefault(osd.Value, long.MaxValue) > nowMs - reportAgeMs
+                    ? ", and no heartbeat peer is available to confirm the failure"
                 : null;
             if (confirmed is not null || reportAgeMs >= options.StatsTimeoutMs)
             {
@@ -48,6 +49,27 @@ public sealed class ReportTimeoutDetector
         }
 
         return changes.ToImmutable();
+    }
+
+    /// <summary>Returns, for each OSD that has a heartbeat peer, the time from which a peer would have noticed its failure.</summary>
+    /// <remarks>
+    /// A peer that has just booted knows nothing about an OSD that went silent earlier. If it counted, peers in a crash loop could keep a
+    /// hung OSD up. Once it has been reporting for the timeout, it has had enough time to notice an earlier failure too.
+    /// </remarks>
+    private Dictionary<int, long> GetWatchStartTimes(HashSet<OsdId> reporting, ClusterStats stats, LivenessOptions options)
+    {
+        Dictionary<int, long> startTimesMs = [];
+        foreach (OsdId peer in reporting)
+        {
+            long upSinceMs = _seen[peer].SinceMs;
+            long sinceMs = stats.GetLastReportMs(peer) - upSinceMs >= options.ReportTimeoutMs ? long.MinValue : upSinceMs;
+            foreach (int osd in stats.GetOsdStat(peer)?.HeartbeatPeers ?? [])
+            {
+                startTimesMs[osd] = Math.Min(sinceMs, startTimesMs.GetValueOrDefault(osd, long.MaxValue));
+            }
+        }
+
+        return startTimesMs;
     }
 
     /// <summary>Returns how long each up OSD has gone without reporting.</summary>
