@@ -129,6 +129,17 @@ public sealed class ClusterLogTests
     }
 
     [Fact]
+    public void Every_episode_of_OSD_DOWN_is_logged()
+    {
+        for (int i = 0; i < 40; i++)
+        {
+            PollHealth(i % 2 == 0 ? "OSD_DOWN" : null, afterMs: 5000);
+        }
+
+        Assert.Equal(40, Health.Count(static r => !r.Health.IsFlapping));
+    }
+
+    [Fact]
     public void A_flapping_check_does_not_flood_the_log_and_is_logged_when_it_clears()
     {
         const int Minutes = 24 * 60;

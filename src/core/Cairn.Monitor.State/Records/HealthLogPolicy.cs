@@ -26,6 +26,9 @@ public sealed class HealthLogPolicy
     /// <summary>An episode that lasts this long is always logged.</summary>
     private const long LongEpisodeMs = 60_000;
 
+    /// <summary>Each episode of this check already has two OSD records, and an administrator needs all of them after an outage.</summary>
+    private const string UnlimitedCode = "OSD_DOWN";
+
     private readonly SortedDictionary<string, UnloggedEpisodes> _unlogged = new(StringComparer.Ordinal);
 
     /// <param name="nowMs">The current cluster time.</param>
@@ -38,7 +41,7 @@ public sealed class HealthLogPolicy
         {
             IReadOnlyList<ClusterRecord> recent = log.GetLatestHealthRecords(code, FlapThreshold);
             ClusterRecord? last = recent.Count > 0 ? recent[^1] : null;
-            bool isFlapping = nowMs - last?.ClockMs < PeriodMs
+            bool isFlapping = code != UnlimitedCode && nowMs - last?.ClockMs < PeriodMs
                 && (last!.Health.IsFlapping || (recent.Count == FlapThreshold && nowMs - recent[0].ClockMs < PeriodMs));
             bool isLimited = isFlapping && nowMs - last!.ClockMs < FlapLogIntervalMs;
             HealthCheck? check = checks.GetValueOrDefault(code);
