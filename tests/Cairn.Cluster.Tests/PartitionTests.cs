@@ -127,6 +127,7 @@ public sealed class PartitionTests
 
         await cluster.CairnAsync("osd", "down", "0", "1", "--force");
         await client.WaitForAsync("osd.0 and osd.1 up", static s => s.OsdsUp == 3);
+        Assert.Contains("the daemon is still running", await cluster.CairnAsync("log", "--type", "osd"), StringComparison.Ordinal);
 
         await cluster.CairnAsync("osd", "unset", "nodown");
         await cluster.WaitForLogAsync(2, "not booting", lines: 1);

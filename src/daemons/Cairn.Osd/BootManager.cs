@@ -28,7 +28,6 @@ internal sealed class BootManager(
     private HostPort _adminAddress;
     private Epoch _bootEpoch;
     private int _isBooting;
-    private uint _bootCount;
 
     public bool IsUp { get; private set; }
 
@@ -98,7 +97,7 @@ internal sealed class BootManager(
 
                 try
                 {
-                    // Every monitor that is tried gets the same request: a repeated incarnation counts as a single boot.
+                    // A repeated request has no effect while this process is marked up, because its incarnation is the same.
                     OsdBootRequest request = CreateBootRequest();
                     OsdBootReply reply = await monitors.CallAsync((client, call) => client.OsdBootAsync(request, call), cancellationToken);
                     _bootEpoch = new Epoch(reply.Epoch);
@@ -149,7 +148,7 @@ internal sealed class BootManager(
             DeviceClass = DeviceClassDetector.Detect(options.DataDirectory),
             Disk = DiskInventory.Describe(DeviceClassDetector.GetDiskPath(options.DataDirectory)),
             UpdateCrush = true,
-            Incarnation = _incarnation + _bootCount++,
+            Incarnation = _incarnation,
             FeatureLevel = FeatureLevel.Latest,
         };
         request.Location.AddRange(options.CrushLocation.Select(static l => new CrushLocation { Type = l.Type, Name = l.Name }));
