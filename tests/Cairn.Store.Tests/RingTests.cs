@@ -1,3 +1,4 @@
+using System.Threading.Channels;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
@@ -48,6 +49,9 @@ public sealed class RingTests
             }
         };
         await Record.ExceptionAsync(() => Task.Run(() => CommitUntil(store, ring, sink, () => failed > 0)).WaitAsync(Limit));
+
+        // The loop ends as soon as the write has started. Only a write that has been acknowledged must survive the power cuts.
+        await Task.WhenAny(sink.WaitUntilDurableAsync(), store.Failed).WaitAsync(Limit);
         (int acknowledged, int eventsBeforeClose) = (sink.Durable, disk.Events.Count);
         await store.DisposeAsync();
 
@@ -237,12 +241,25 @@ public sealed class RingTests
 
     private sealed class Sink : ICommitSink
     {
+        private readonly Channel<bool> _commits = Channel.CreateUnbounded<bool>();
         private int _durable;
 
         public int Submitted { get; set; }
 
         public int Durable => Volatile.Read(ref _durable);
 
-        public void OnCommitted(PgId pg, ulong token) => Interlocked.Increment(ref _durable);
+        public void OnCommitted(PgId pg, ulong token)
+        {
+            Interlocked.Increment(ref _durable);
+            _commits.Writer.TryWrite(true);
+        }
+
+        public async Task WaitUntilDurableAsync()
+        {
+            while (Durable < Submitted)
+            {
+                await _commits.Reader.ReadAsync();
+            }
+        }
     }
 }
