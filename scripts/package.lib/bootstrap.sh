@@ -76,6 +76,9 @@ set_conf_permissions() {
     done
 }
 
+# Makes the configuration durable before a daemon depends on it. After a power cut, a new file could otherwise be empty.
+sync_config() { sync -f /etc/cairn /var/lib/cairn; }
+
 # Runs a command as the daemons' user. Like their units, adds the group 'disk', which owns block devices.
 as_cairn() { runuser -u cairn -g cairn -G disk -- "$@"; }
 as_monitor() { runuser -u cairn-mon -- "$@"; }
@@ -114,7 +117,8 @@ remove_osd_config() {
 get_persistent_name() {
     local link
     for link in /dev/disk/by-id/*; do
-        if [ "$link" -ef "$1" ]; then echo "$link"; return; fi
+        # The link nvme-MODEL_SERIAL moves between the namespaces of a drive. Each of them also has a link with its number.
+        if [ "$link" -ef "$1" ] && [[ $link != */nvme-* || -z $(compgen -G "${link}_[0-9]*") ]]; then echo "$link"; return; fi
     done
     echo "$1"
 }
