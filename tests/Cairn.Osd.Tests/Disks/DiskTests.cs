@@ -40,6 +40,12 @@ public sealed class DiskTests : IDisposable
             ],
             new DiskInventory(Path.Combine(_host, "dev"), _sysfsPaths.GetValueOrDefault, Osd1.Fsid).List()
                 .Select(static d => $"{Path.GetFileName(d.Path)} {d.UnavailableReason}"));
+
+        // A reinstalled host has no configuration yet, and must not call its own disks foreign.
+        Assert.Contains(
+            $"osd.1 of cluster {Osd1.Fsid}",
+            new DiskInventory(Path.Combine(_host, "dev"), _sysfsPaths.GetValueOrDefault, Guid.Empty).List()
+                .Select(static d => d.UnavailableReason));
         Assert.Throws<StoreInUseException>(() => DiskTool.OpenExclusive(Path.Combine(_host, "dev/sdg")));
     }
 

@@ -51,7 +51,7 @@ public sealed record RevocationList
         IsRevoked(entity, generation, keyId)
             || (keyId != 0 && generation > epoch.Value + MaxGenerationLead && Generations.ContainsKey(entity))
         ? $"this certificate for {entity} has been revoked; to get a new one, run 'cairn auth token {entity} --keep-old' on a host that "
-            + "still has access, and then run 'cairn auth join TOKEN' on this host. If this host has the CA key, "
+            + "still has access, and then run 'echo TOKEN | cairn auth join -' on this host. If this host has the CA key, "
             + $"run 'cairn auth issue {entity} --keep-old' instead"
         : null;
 

@@ -157,7 +157,8 @@ internal static class VolumeTrashHandler
             : $"{v.Record.Name} (published to {editor.GetPublications(v).First().Entity})");
         VolumeRefusedException.ThrowIf(
             open.Length == 0 || command.Force ? null
-                : $"cannot {action}: volumes are open: {CatalogView.FormatList(users, open.Length)}; close them, or use --force",
+                : $"cannot {action}: volumes are open: {CatalogView.FormatList(users, open.Length)}; close them, "
+                    + "or use --force to delete them and all other data in the pool",
             ErrorCode.VolumeInUse);
         VolumeRefusedException.ThrowIf(
             catalog.Volumes.IsEmpty || command.Confirm || command.Force ? null

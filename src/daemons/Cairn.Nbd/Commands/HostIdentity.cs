@@ -24,7 +24,7 @@ internal sealed record HostIdentity(string Id, string? Warning)
             + $"  cairn auth add client.{host} mon \"profile volumes pool=POOL\" osd \"profile volumes pool=POOL\" &&\n"
             + $"  cairn auth token client.{host}\n"
             + "Then run these commands on this host, replacing TOKEN with the token that was printed:\n"
-            + "  cairn auth join TOKEN &&\n"
+            + "  echo TOKEN | cairn auth join - &&\n"
             + $"  echo CAIRN_ID={host} >>/etc/default/cairn-nbd &&\n"
             + "  systemctl restart cairn-nbd\n"
             + "See 'Attach a volume to a host' in volumes.md.";
