@@ -97,6 +97,49 @@ public sealed class ErasureTests
         Assert.Equal("osd.1(1) osd.2(2) osd.3(3)", string.Join(' ', Stats.MissingShards));
     }
 
+    /// <summary>The power fails before any other shard has learned that the write is committed.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(2)]
+    public void An_acknowledged_write_survives_if_one_disk_loses_it(int osd)
+    {
+        var before = _cluster.Osds[osd].Store.Content;
+        _cluster.Write("a", "newer");
+        RestartAll(() => _cluster.Osds[osd].Store.LoseWritesSince(before));
+
+        Assert.Equal("newer", _cluster.Read("a"));
+        Scrub(repair: false);
+        Assert.Equal(("active+clean", 0), (Stats.State, Stats.ScrubErrors));
+    }
+
+    [Theory]
+    [InlineData(0, 1)]
+    [InlineData(1, 3)]
+    public void Applied_writes_survive_if_m_disks_lose_them(int first, int second)
+    {
+        var before = _cluster.Osds.Select(static o => o.Store.Content).ToArray();
+        _cluster.Write("a", "newer");
+        _cluster.Write("b", Text);
+        _cluster.RunFor(10_000);
+        RestartAll(() => Array.ForEach([first, second], osd => _cluster.Osds[osd].Store.LoseWritesSince(before[osd])));
+
+        Assert.Equal(("newer", Text), (_cluster.Read("a"), _cluster.Read("b")));
+        Scrub(repair: false);
+        Assert.Equal(("active+clean", 0), (Stats.State, Stats.ScrubErrors));
+    }
+
+    /// <summary>It could be decoded, but one more disk failure would then lose the object.</summary>
+    [Fact]
+    public void An_unacknowledged_write_on_fewer_than_min_size_shards_is_discarded()
+    {
+        _cluster.MessageFilter = static (_, to, message) => message is not RepOp || to.Value == 1;
+        _cluster.Submit("a", new WriteFullOp("newer"u8.ToArray()));
+        _cluster.Run();
+        RestartAll(() => _cluster.MessageFilter = static (_, _, _) => true);
+
+        Assert.Equal(Text, _cluster.Read("a"));
+    }
+
     [Fact]
     public void Clones_are_trimmed_although_their_object_is_never_idle()
     {
@@ -221,6 +264,15 @@ public sealed class ErasureTests
     }
 
     private PgId Copy(int osd) => _cluster.GetCopy(_cluster.Pg, osd);
+
+    private void RestartAll(Action whileDown)
+    {
+        int[] up = [0, 1, 2, 3];
+        _cluster.Down(up, [.. up.Select(static _ => int.MaxValue)]);
+        whileDown();
+        Array.ForEach(up, osd => _cluster.Up(osd, [.. up.Select(o => o <= osd ? o : int.MaxValue)]));
+        _cluster.RunFor(30_000);
+    }
 
     private void Scrub(bool repair)
     {

@@ -52,6 +52,9 @@ public sealed class ModelStore : IObjectCatalog
         Content = _durable;
     }
 
+    /// <summary>Returns to an earlier state, like a disk that ignores flushes or a store whose WAL was truncated.</summary>
+    public void LoseWritesSince(ImmutableSortedDictionary<PgId, ModelCollection> earlier) => Content = _durable = earlier;
+
     /// <summary>Silently corrupts an object's data on disk.</summary>
     /// <returns>False if the object does not exist, has no data, or has unflushed changes.</returns>
     public bool Corrupt(PgId pg, ObjectId id)

@@ -32,6 +32,9 @@ internal sealed class ErasureBackend : PoolBackend
 
     /// <summary>The version up to which all shards of this interval have the log. It is null until they have all been activated.</summary>
     private Eversion? _committed;
+
+    /// <summary>The newest write that another shard has reported as applied.</summary>
+    private Eversion _appliedElsewhere;
     private ulong _appliedInInput;
     private long _polledAtMs;
     private bool _isRoutingDeferred;
@@ -71,8 +74,8 @@ internal sealed class ErasureBackend : PoolBackend
     public override IEnumerable<MissingItem> Unfound =>
         Locator.Missing.Where(m => Locator.FindRecoverySources(m.Object, m.Need).Count == 0);
 
-    public override ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies) =>
-        ShardChoice.Calculate(copies, _pg.Whoami, _pg.Interval, _pg.Pool);
+    public override ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies) => ShardChoice.Calculate(
+        copies, _pg.Whoami, _pg.Interval, _pg.Pool, _appliedElsewhere > _pending.LastApplied ? _appliedElsewhere : _pending.LastApplied);
 
     /// <summary>An object is written again only after its previous write has been committed.</summary>
     public override void OnLogMerged(StoreTransaction transaction, LogMergeResult result)
@@ -136,7 +139,8 @@ internal sealed class ErasureBackend : PoolBackend
 
     public override PgMessage Address(PeerId to, PgMessage message) => message with
     {
-        Pg = _pg.Id with { Shard = to.Shard }, FromShard = _pg.Id.Shard, CommittedThrough = _pg.IsActive ? _committed : null,
+        Pg = _pg.Id with { Shard = to.Shard }, FromShard = _pg.Id.Shard,
+        CommittedThrough = message is PgNotify ? _pending.LastApplied : _pg.IsActive ? _committed : null,
     };
 
     public override bool TryIntercept(PeerId from, PgMessage message)
@@ -157,6 +161,9 @@ internal sealed class ErasureBackend : PoolBackend
             case ShardReadReply reply:
                 Reader.OnReply(reply);
                 break;
+            case PgNotify { CommittedThrough: { } applied }:
+                _appliedElsewhere = applied > _appliedElsewhere ? applied : _appliedElsewhere;
+                return false;
             case CommitPoll when _pg.IsActive:
                 _pg.Send(from, message with { Epoch = _pg.Map.Epoch });
                 break;

@@ -21,6 +21,7 @@ namespace Cairn.Pg.Backends.Erasure;
 internal sealed class PendingWrites
 {
     private const string KeyPrefix = "pending.";
+    private const string AppliedKey = "applied";
 
     private readonly PgContext _pg;
 
@@ -37,7 +38,16 @@ internal sealed class PendingWrites
             ReadOnlySpan<byte> header = reader.ReadBytes();
             _writes.Add(new Write(version, id, StoreTransactionCodec.Decode(header, value.AsMemory(^reader.Remaining)), 0));
         }
+
+        if (isStored && pg.Environment.Catalog.GetMeta(pg.Id, AppliedKey) is { } applied)
+        {
+            ByteReader reader = new(applied);
+            LastApplied = PgCodec.ReadEversion(ref reader);
+        }
     }
+
+    /// <summary>The newest write that was applied because its version was committed. Peering must keep the log up to it.</summary>
+    public Eversion LastApplied { get; private set; }
 
     public IReadOnlyCollection<Eversion> Versions => _writes.ConvertAll(static w => w.Version);
 
@@ -69,7 +79,7 @@ internal sealed class PendingWrites
     /// <returns>Whether there were any.</returns>
     public bool Commit(StoreTransaction transaction, Eversion committed)
     {
-        int count = 0;
+        (int count, Eversion before) = (0, LastApplied);
         for (; count < _writes.Count; count++)
         {
             Write write = _writes[count];
@@ -80,6 +90,14 @@ internal sealed class PendingWrites
             }
 
             Finish(transaction, write, isWanted);
+            LastApplied = isWanted ? write.Version : LastApplied;
+        }
+
+        if (LastApplied != before)
+        {
+            ArrayBufferWriter<byte> value = new(16);
+            PgCodec.Write(new ByteWriter(value), LastApplied);
+            transaction.Add(new SetMeta(AppliedKey, value.WrittenMemory));
         }
 
         _writes.RemoveRange(0, count);

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Objects;
 using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Peering;
@@ -9,15 +10,20 @@ namespace Cairn.Pg.Backends.Erasure;
 /// <summary>Chooses the authoritative log and the acting set of an erasure-coded PG.</summary>
 /// <remarks>
 /// Among the shards of the latest activation, the oldest log wins. Each acknowledged write is in all of their logs. Any later write may be
-/// on fewer than k shards, and has not been applied on any, so it can be discarded. Source: Ceph, <c>calc_ec_acting</c>.
+/// on fewer than k shards, and has not been applied on any, so it can be discarded. Source: Ceph, <c>calc_ec_acting</c>. Unlike in
+/// Ceph, a log is passed over if it ends before a write that must be kept, because its disk may have lost acknowledged writes.
 /// </remarks>
 internal static class ShardChoice
 {
+    /// <param name="applied">The newest write that any shard is known to have applied.</param>
     /// <returns>Null if fewer than k shards can serve.</returns>
-    public static ActingChoice? Calculate(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, PeerId whoami, Interval interval, Pool pool)
+    public static ActingChoice? Calculate(
+        IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, PeerId whoami, Interval interval, Pool pool, Eversion applied)
     {
         (Epoch Epoch, Epoch Interval) started = ActingChoice.GetMaxLastEpochStarted(copies);
-        (PeerId authority, PgInfo? best) = copies.Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= started.Epoch)
+        (PeerId Osd, PgInfo Info)[] current = [.. copies.Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= started.Epoch)];
+        Eversion kept = FindNewestWriteToKeep(current, pool.MinSize, applied);
+        (PeerId authority, PgInfo? best) = current.Where(c => c.Info.LastUpdate >= kept)
             .OrderBy(static c => c.Info.LastUpdate).ThenBy(static c => c.Info.LogTail).ThenBy(c => c.Osd != whoami)
             .ThenBy(static c => c.Osd)
             .FirstOrDefault();
@@ -40,6 +46,18 @@ internal static class ShardChoice
         return acting.Count(static copy => copy.IsValid) < pool.DataShards
             ? null
             : new ActingChoice(authority, acting, [.. interval.Up.Where(copy => copy.IsValid && !acting.Contains(copy))], started);
+    }
+
+    /// <summary>
+    /// An applied write cannot be discarded. A write that min_size shards have is as durable as one that a degraded PG acknowledges, and
+    /// keeping it has the same result as if the other shards had started later.
+    /// </summary>
+    private static Eversion FindNewestWriteToKeep((PeerId Osd, PgInfo Info)[] current, int minSize, Eversion applied)
+    {
+        bool IsDurable(Eversion version) => current.Where(c => c.Info.LastComplete >= version).Select(static c => c.Osd).ToList() is var all
+            && Math.Min(all.DistinctBy(static c => c.Shard).Count(), all.DistinctBy(static c => c.Osd).Count()) >= minSize;
+        return current.Select(static c => c.Info.LastUpdate).Where(IsDurable)
+            .Append(current.Any(c => c.Info.LastUpdate >= applied) ? applied : Eversion.Zero).Max();
     }
 
     /// <summary>
