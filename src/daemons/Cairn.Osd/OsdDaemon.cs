@@ -492,6 +492,13 @@ internal sealed class OsdDaemon : IAsyncDisposable
             return;
         }
 
+        if (e is StoreFullException or FileNotFoundException)
+        {
+            // Writes stop long before the store is full, so the likely cause is corrupt data, which keeps its segments from being cleaned.
+            Abort(ErrorCode.StoreFailed, $"{e.Message.TrimEnd('.')}; run 'cairn-osd store fsck', and replace the OSD if it finds errors");
+            return;
+        }
+
         _logger.FatalError(e.Message, e);
         FatalException ??= e;
         _fatalError.TrySetResult(ErrorCode.Internal.Format(e.Message));
