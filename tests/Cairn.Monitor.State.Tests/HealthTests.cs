@@ -3,6 +3,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Records;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Tests;
@@ -428,6 +429,21 @@ public sealed class HealthTests
     [InlineData(7, "TOO_MANY_PGS")]
     public void Too_many_PGs_per_OSD_raise_a_warning(uint limit, string code) =>
         Assert.Equal(code, string.Join(',', Codes(HealthEvaluator.Evaluate(Input(CreateHealthyCluster()) with { MaxPgsPerOsd = limit }))));
+
+    /// <summary>The PGs keep their replica on the OSD that is out, so none of them is degraded.</summary>
+    [Fact]
+    public void Data_that_has_nowhere_to_go_raises_a_warning_and_no_useless_advice()
+    {
+        World world = CreateHealthyCluster();
+        HealthInput before = Input(world);
+        world.Command(new Command { OsdOut = new OsdOut { Osds = { 2 } } });
+        PgView[] pgs = [.. before.Pgs.Select(v => v with { Mapping = world.Map.MapPg(v.Pg) with { Acting = v.Mapping.Acting } })];
+
+        HealthCheck check = Assert.Single(HealthEvaluator.Evaluate(Input(world) with { Pgs = pgs }).Checks);
+        Assert.Equal("TOO_FEW_OSDS", check.Code);
+        Assert.Contains("'cairn osd in 2'", Assert.Single(check.Detail), StringComparison.Ordinal);
+        Assert.DoesNotContain("osd out", SafeToDestroyChecker.Check(world.Map, [new OsdId(2)], pgs).Reason, StringComparison.Ordinal);
+    }
 
     private World CreateHealthyCluster()
     {

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
@@ -27,12 +28,36 @@ internal static class OsdHealth
             HealthSeverity.HealthWarn,
             [.. OsdMapFlagNames.GetNames(flags)],
             _ => $"{OsdMapFlagNames.Format(flags)} flag(s) set");
+        CheckOsdCount(input, checks);
+    }
+
+    private static void CheckOsdCount(HealthInput input, HealthCheckCollector checks)
+    {
         int osds = input.Map.Osds.Count(o => o is { Destroyed: false });
         if (osds < input.DefaultPoolSize)
         {
             checks.Add(
                 "TOO_FEW_OSDS", HealthSeverity.HealthWarn, $"OSD count {osds} < osd_pool_default_size {input.DefaultPoolSize}", 1, []);
         }
+        else if (!input.Map.Osds.Any(static o => o is { Up: false, In: true }))
+        {
+            // These PGs keep their data on the OSDs that are out, so they are not degraded, but they stay remapped forever.
+            var pools = input.Pgs.Where(static v => v.Mapping.Up.Count(IsValid) < v.Mapping.Acting.Count(IsValid)).GroupBy(v => v.Pg.Pool);
+            checks.AddIfAny(
+                "TOO_FEW_OSDS",
+                HealthSeverity.HealthWarn,
+                [.. pools.Select(pgs => DescribeUnplacedPgs(input.Map, input.Map.Pools[pgs.Key], pgs))],
+                n => $"too few OSDs are in to place the data of {n} pool(s)");
+        }
+
+        static bool IsValid(OsdId osd) => osd.IsValid;
+    }
+
+    private static string DescribeUnplacedPgs(OsdMap map, Pool pool, IEnumerable<PgView> pgs)
+    {
+        int[] osds = [.. pgs.SelectMany(static v => v.Mapping.Acting).Where(o => map.GetOsd(o) is { In: false }).Select(o => o.Value)];
+        return $"CRUSH cannot find {pool.Size} OSDs for {pgs.Count()} PG(s) of pool '{pool.Name}'; add OSDs in another failure domain"
+            + (osds.Length > 0 ? $", or run 'cairn osd in {string.Join(' ', osds.Distinct().Order())}'" : "");
     }
 
     /// <summary>Returns the fraction of an OSD's capacity that is not available.</summary>

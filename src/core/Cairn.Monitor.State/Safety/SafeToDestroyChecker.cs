@@ -26,10 +26,12 @@ public static class SafeToDestroyChecker
         if (mapped.Length > 0)
         {
             OsdId[] inUse = [.. withData.Where(o => mapped.Any(v => v.Mapping.Acting.Contains(o) || v.Mapping.Up.Contains(o)))];
+            int[] stillIn = [.. inUse.Where(o => map.GetOsd(o)!.In).Select(o => o.Value)];
             return SafetyVerdict.CreateUnsafe(
                 ErrorCode.OsdHasPgs,
-                $"{mapped.Length} PG(s) are still mapped to {string.Join(", ", inUse)}: "
-                + $"run 'cairn osd out {string.Join(' ', inUse.Select(o => o.Value))}' to migrate them to other OSDs",
+                $"{mapped.Length} PG(s) are still mapped to {string.Join(", ", inUse)}: " + (stillIn.Length > 0
+                    ? $"run 'cairn osd out {string.Join(' ', stillIn)}' to migrate them to other OSDs"
+                    : "wait until they have been migrated; see 'cairn status'"),
                 [.. mapped.Select(v => $"pg {v.Pg} is {v.State}, acting [{string.Join(",", v.Mapping.Acting.Select(o => o.Value))}]")]);
         }
 
