@@ -12,6 +12,7 @@ using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
+using Cairn.Volumes;
 using Grpc.Core;
 using Grpc.Net.Client;
 
@@ -36,6 +37,23 @@ public sealed class KeyTests
         Assert.Equal(
             ["ca.crt", "client.other.crt", "client.other.key", "osd.0.crt", "osd.0.key"],
             Directory.GetFiles(joined.TlsDirectory).Select(Path.GetFileName).Order());
+    }
+
+    [Fact]
+    public async Task Adding_a_host_again_needs_confirmation_while_it_has_volumes_open()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
+        await cluster.CreatePoolAsync("vms", size: 1, pgs: 1);
+        await cluster.CairnAsync("volume", "create", "vms/db", "8M");
+        string conf = Path.Combine(cluster.DataDirectory, "host", "cairn.conf");
+        await AuthAdmin.JoinAsync((await cluster.CairnAsync("host", "add", "other", "--pool", "vms")).Split("<<<")[1].Trim(), conf);
+        await using CairnClient host = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(conf, "client.other"));
+        await using Volume volume = await (await VolumePool.OpenAsync(host, "vms")).OpenAsync("db");
+
+        ProcessResult refused = await cluster.TryCairnAsync("host", "add", "other");
+        ErrorAssert.Printed(ErrorCode.ConfirmationRequired, refused.Error);
+        Assert.Contains("vms/db", refused.Error, StringComparison.Ordinal);
+        Assert.Contains("<<<", await cluster.CairnAsync("host", "add", "other", "--yes-i-really-mean-it"), StringComparison.Ordinal);
     }
 
     [Fact]

@@ -138,6 +138,9 @@ public sealed record HostJoinOptions
     /// <summary>OSDs whose disks have been moved to the host. The host's own OSDs that are down are always included.</summary>
     public IReadOnlyList<int> MovedOsds { get; init; } = [];
 
+    /// <summary>Whether to proceed although the host has volumes open. If another machine redeems the token, their I/O blocks.</summary>
+    public bool Confirm { get; init; }
+
     /// <summary>The lifetime of the token, at most 30 days.</summary>
     public TimeSpan Lifetime { get; init; } = TimeSpan.FromHours(1);
 }

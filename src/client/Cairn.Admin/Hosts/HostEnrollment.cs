@@ -49,13 +49,13 @@ internal static class HostEnrollment
         ThrowIfClientHasOtherUse(map, client);
         await GrantAsync(monitors, host, options.Pools, ["profile osd-host"], cancellationToken);
 
-        // An OSD that is up again when the token is redeemed has not lost its key.
-        Task<Token> CreateAsync(EntityName entity, Token? parent) => JoinTokens.CreateAsync(
-            monitors, new CertificateRequest(entity, [], Confirm: !entity.IsOsd), options.Lifetime, cancellationToken, parent: parent);
-        Token token = await CreateAsync(client, parent: null);
+        Task<Token> CreateAsync(EntityName entity, bool confirm, Token? parent) => JoinTokens.CreateAsync(
+            monitors, new CertificateRequest(entity, [], Confirm: confirm), options.Lifetime, cancellationToken, parent: parent);
+        Token token = await CreateAsync(client, options.Confirm, parent: null);
         foreach (EntityName daemon in daemons)
         {
-            Token next = await CreateAsync(daemon, token);
+            // An OSD that is up again when the token is redeemed has not lost its key.
+            Token next = await CreateAsync(daemon, confirm: !daemon.IsOsd, token);
             token.DaemonClaims.Add(next.Claim);
             token.Epoch = next.Epoch;
         }

@@ -17,9 +17,10 @@ internal static class HostCommands
             "--osd ID", "An OSD whose disk has been moved to the host. Can be repeated.",
             static ids => ids.Select(static id => int.TryParse(id, out int n) ? n : throw Invalid("OSD ID", id, "a number")).ToArray()),
         Duration("--ttl", "Lifetime of the tokens. Default: 1h.", "1h"),
-        async (cli, hosts, monitor, pools, osds, ttl) =>
+        Confirm("Proceed even if a host has volumes open. Joining revokes the key with which they were opened."),
+        async (cli, hosts, monitor, pools, osds, ttl, confirm) =>
         {
-            HostJoinOptions options = new() { Monitor = monitor, Pools = pools, MovedOsds = osds, Lifetime = ttl };
+            HostJoinOptions options = new() { Monitor = monitor, Pools = pools, MovedOsds = osds, Lifetime = ttl, Confirm = confirm };
             List<HostToken> tokens = [];
             foreach (string host in osds is [_, ..] && hosts.Length > 1 ? throw Usage("--osd requires a single host") : hosts)
             {
