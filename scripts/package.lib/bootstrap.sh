@@ -123,7 +123,7 @@ get_persistent_name() {
     echo "$1"
 }
 
-# Stops all daemons before the package is removed, unless that would take volumes away from their users.
+# Stops the remaining units before the package is removed, unless that could take volumes away from their users.
 stop_for_removal() {
     local attached
     attached=$(grep -hs '^cairn ' /sys/block/nbd*/backend | cut -d ' ' -f 2 | xargs) || true
@@ -131,5 +131,8 @@ stop_for_removal() {
         fail "cannot remove Cairn: volumes are attached to this host ($attached); unmount them and run 'cairn volume detach'"
     ! systemctl is-active --quiet cairn-nbd ||
         fail "cannot remove Cairn: cairn-nbd is running; stop the virtual machines that use volumes, and run 'systemctl stop cairn-nbd'"
+    [ -z "$(systemctl list-units --plain --no-legend --state=running 'cairn-mon@*' 'cairn-osd@*')" ] ||
+        fail "cannot remove Cairn: monitors or OSDs are running; run 'cairn host maintenance enter $(hostname -s)' to check that the" \
+            "cluster can do without them, and then 'systemctl stop cairn.target'"
     systemctl stop 'cairn-*.service' 'cairn-*.socket'
 }
