@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Common;
 
 namespace Cairn.Cluster.Tests;
 
@@ -39,8 +40,15 @@ public sealed class StoreToolTests
         await cluster.WaitForCleanAsync();
         await recorder.VerifyAsync(pool);
 
+        // If a stale replica started before the current one, it would peer with the emptied OSD and discard the newer writes.
+        await cluster.DevAsync("stop", "osd.0", "osd.1", "osd.2");
+        ErrorAssert.Printed(ErrorCode.PgUnavailable, (await StoreAsync(cluster, "remove-pg", pg, "--yes-i-really-mean-it")).Error);
+
         // A removed replica is rebuilt.
-        await cluster.DevAsync("stop", "osd.0");
+        await cluster.DevAsync("start", "osd.1", "osd.2");
+        await cluster.WaitForAsync(
+            "the PG active without osd.0",
+            static s => s.OsdsUp == 2 && s.PgStates.All(static p => p.State.StartsWith("active", StringComparison.Ordinal)));
         Assert.Equal(1, (await StoreAsync(cluster, "remove-pg", pg)).ExitCode);
         (await StoreAsync(cluster, "remove-pg", pg, "--yes-i-really-mean-it")).EnsureSuccess();
         Assert.Equal("", (await StoreAsync(cluster, "list-pgs")).EnsureSuccess().Output);

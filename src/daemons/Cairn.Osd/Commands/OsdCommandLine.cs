@@ -33,8 +33,7 @@ internal static class OsdCommandLine
         root.Subcommands.Add(DiskCommands.CreateListCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(DiskCommands.CreateIdentifyCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(DiskCommands.CreateZapCommand(ConfOption, RunWithErrorHandlingAsync));
-        root.Subcommands.Add(StoreCommands.Create(
-            [IdOption, ConfOption, SetOption], parsed => LoadConfig(parsed).GetText("osd_data"), RunWithErrorHandlingAsync));
+        root.Subcommands.Add(StoreCommands.Create([IdOption, ConfOption, SetOption], LoadConfig, RunWithErrorHandlingAsync));
         root.HelpName = "cairn-osd";
         return root;
     }

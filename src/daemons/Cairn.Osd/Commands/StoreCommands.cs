@@ -20,10 +20,11 @@ internal static class StoreCommands
     private static readonly Argument<string> PgArgument = new("pg") { Description = "PG ID, such as 1.2f, or 1.2fs3 for shard 3." };
     private static readonly Argument<string> FileArgument = new("file") { Description = "File path, or - for standard input or output." };
 
-    /// <param name="directory">Returns the data directory for a parsed command line.</param>
+    /// <param name="config">Returns the OSD's configuration for a parsed command line.</param>
     /// <param name="guard">Runs a command, and converts its exceptions into an error message and an exit code.</param>
-    public static Command Create(IEnumerable<Option> common, Func<ParseResult, string> directory, Func<Func<Task<int>>, Task<int>> guard)
+    public static Command Create(IEnumerable<Option> common, Func<ParseResult, CairnConfig> config, Func<Func<Task<int>>, Task<int>> guard)
     {
+        Func<ParseResult, string> directory = parsed => config(parsed).GetText("osd_data");
         var store = new Command("store", "Inspect and repair the store of a stopped OSD.");
         Option<string?> objectName = new("--object") { Description = "Object in the PG, as NAME or NAMESPACE/NAME." };
         Option<bool> wal = new("--wal") { Description = "Dump the transactions in the write-ahead log." };
@@ -33,6 +34,8 @@ internal static class StoreCommands
         Option<bool> truncate = new("--truncate-wal") { Description = "Truncate a corrupt write-ahead log at the point of corruption." };
         Option<bool> confirm = new("--yes-i-really-mean-it")
             { Description = "Confirm that data may be lost. Without this option, the command only reports what would be lost." };
+        Option<bool> force = new("--force")
+            { Description = "Proceed even if PGs are not active without this OSD. Their other replicas may then lose writes too." };
         Add(
             new Command(
                 "fsck",
@@ -59,17 +62,18 @@ internal static class StoreCommands
             new Command("import", "Import a PG from an export file. The PG must not exist in the store.") { FileArgument },
             (parsed, stopping) => ImportAsync(directory(parsed), GetFile(parsed), stopping));
         Add(
-            new Command(
-                "remove-pg", "Remove this OSD's replica of a PG. The cluster rebuilds it from the other replicas.") { PgArgument, confirm },
+            new Command("remove-pg", "Remove this OSD's replica of a PG. The cluster rebuilds it from the other replicas.")
+                { PgArgument, confirm, force },
             (parsed, stopping) => RemovePgAsync(
-                directory(parsed), ParsePg(parsed.GetRequiredValue(PgArgument)), parsed.GetValue(confirm), stopping));
+                config(parsed), ParsePg(parsed.GetRequiredValue(PgArgument)), parsed.GetValue(confirm), parsed.GetValue(force), stopping));
         Add(
             new Command("bench", "Benchmark durable writes. Existing data is not modified.") { bytes, writers, seconds },
             (parsed, stopping) => BenchAsync(
                 directory(parsed), parsed.GetValue(bytes), parsed.GetValue(writers), parsed.GetValue(seconds), stopping));
         Add(
-            new Command("repair", "Repair a store whose write-ahead log is corrupt.") { truncate, confirm },
-            (parsed, _) => Task.FromResult(Repair(directory(parsed), parsed.GetValue(truncate), parsed.GetValue(confirm))));
+            new Command("repair", "Repair a store whose write-ahead log is corrupt.") { truncate, confirm, force },
+            (parsed, stopping) => RepairAsync(
+                config(parsed), parsed.GetValue(truncate), parsed.GetValue(confirm), parsed.GetValue(force), stopping));
         return store;
 
         void Add(Command command, Func<ParseResult, CancellationToken, Task<int>> run)
@@ -166,14 +170,20 @@ internal static class StoreCommands
         return 0;
     }
 
-    private static async Task<int> RemovePgAsync(string directory, PgId pg, bool confirmed, CancellationToken stopping)
+    private static async Task<int> RemovePgAsync(CairnConfig config, PgId pg, bool confirmed, bool force, CancellationToken stopping)
     {
+        string directory = config.GetText("osd_data");
         if (!confirmed)
         {
             throw new OsdStartException(
                 ErrorCode.ConfirmationRequired,
-                $"removing pg {pg} permanently discards any writes stored only on this OSD. Check that the PG is active without this OSD, "
-                + "or export it first; pass --yes-i-really-mean-it to proceed");
+                $"removing pg {pg} permanently discards any writes stored only on this OSD; consider exporting it first, "
+                + "and pass --yes-i-really-mean-it to proceed");
+        }
+
+        if (!force)
+        {
+            await DiscardGuard.ThrowIfUnsafeAsync(config, pg, stopping);
         }
 
         if (pg == PersistentMapStore.MetaCollection || !await StoreTool.RemovePgAsync(directory, pg, stopping))
@@ -204,8 +214,9 @@ internal static class StoreCommands
         return 0;
     }
 
-    private static int Repair(string directory, bool truncate, bool confirmed)
+    private static async Task<int> RepairAsync(CairnConfig config, bool truncate, bool confirmed, bool force, CancellationToken stopping)
     {
+        string directory = config.GetText("osd_data");
         if (!truncate)
         {
             throw new ConfigException(ErrorCode.InvalidArgument, "no repair action specified; use --truncate-wal");
@@ -227,6 +238,11 @@ internal static class StoreCommands
                 ErrorCode.ConfirmationRequired,
                 $"{loss}. It is safer to remove this OSD and let the cluster recover its data; "
                 + "pass --yes-i-really-mean-it to proceed anyway");
+        }
+
+        if (!force)
+        {
+            await DiscardGuard.ThrowIfUnsafeAsync(config, pg: null, stopping);
         }
 
         StoreTool.TruncateWal(directory);
