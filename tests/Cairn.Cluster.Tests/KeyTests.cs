@@ -50,10 +50,14 @@ public sealed class KeyTests
         await using CairnClient host = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(conf, "client.other"));
         await using Volume volume = await (await VolumePool.OpenAsync(host, "vms")).OpenAsync("db");
 
-        ProcessResult refused = await cluster.TryCairnAsync("host", "add", "other");
+        ProcessResult refused = await cluster.TryCairnAsync("host", "add", "other", "--pool", "secret");
         ErrorAssert.Printed(ErrorCode.ConfirmationRequired, refused.Error);
         Assert.Contains("vms/db", refused.Error, StringComparison.Ordinal);
-        Assert.Contains("<<<", await cluster.CairnAsync("host", "add", "other", "--yes-i-really-mean-it"), StringComparison.Ordinal);
+        Assert.DoesNotContain("secret", await cluster.CairnAsync("auth", "get", "client.other"), StringComparison.Ordinal);
+
+        string added = await cluster.CairnAsync("host", "add", "other", "--pool", "secret", "--yes-i-really-mean-it");
+        await AuthAdmin.JoinAsync(added.Split("<<<")[1].Trim(), conf);
+        Assert.Contains("secret", await cluster.CairnAsync("auth", "get", "client.other"), StringComparison.Ordinal);
     }
 
     [Fact]

@@ -47,11 +47,23 @@ internal static class HostEnrollment
         }
 
         ThrowIfClientHasOtherUse(map, client);
-        await GrantAsync(monitors, host, options.Pools, ["profile osd-host"], cancellationToken);
-
+        Task GrantAllAsync() => GrantAsync(monitors, host, options.Pools, ["profile osd-host"], cancellationToken);
         Task<Token> CreateAsync(EntityName entity, bool confirm, Token? parent) => JoinTokens.CreateAsync(
             monitors, new CertificateRequest(entity, [], Confirm: confirm), options.Lifetime, cancellationToken, parent: parent);
+
+        // The token of an existing client can be refused, and a refused command must not have granted anything.
+        bool exists = map.Auth.ContainsKey($"{client}");
+        if (!exists)
+        {
+            await GrantAllAsync();
+        }
+
         Token token = await CreateAsync(client, options.Confirm, parent: null);
+        if (exists)
+        {
+            await GrantAllAsync();
+        }
+
         foreach (EntityName daemon in daemons)
         {
             // An OSD that is up again when the token is redeemed has not lost its key.
