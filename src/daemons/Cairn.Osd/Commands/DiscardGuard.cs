@@ -19,7 +19,7 @@ internal static class DiscardGuard
     private const string ForceHint = "With --force, the other replicas may discard acknowledged writes too";
 
     /// <param name="pg">The PG whose writes are discarded, or null for all PGs.</param>
-    /// <exception cref="OsdStartException">A PG is not active without this OSD, or the monitors cannot confirm that it is.</exception>
+    /// <exception cref="OsdStartException">A PG may still need this OSD, or the monitors cannot be reached.</exception>
     public static async Task ThrowIfUnsafeAsync(CairnConfig config, PgId? pg, CancellationToken stopping)
     {
         List<PgStat> stats;
@@ -35,15 +35,20 @@ internal static class DiscardGuard
                 ErrorCode.PgUnavailable, $"cannot check whether the PGs are active without {config.Entity}: {e.Message}. {ForceHint}");
         }
 
-        List<PgStat> needing = stats.FindAll(s => (pg is not { } id || (s.Pool, s.Seed) == (id.Pool, id.Seed))
-            && ((s.States & (PgStates.Active | PgStates.Stale)) != PgStates.Active
-                || s.Acting.Any(osd => osd >= 0 && EntityName.Osd(osd) == config.Entity)));
+        List<PgStat> needing =
+            stats.FindAll(s => (pg is not { } id || (s.Pool, s.Seed) == (id.Pool, id.Seed)) && MayNeed(s, config.Entity));
         if (needing is [var first, ..])
         {
             throw new OsdStartException(
                 ErrorCode.PgUnavailable,
-                $"{needing.Count} PG(s) are not active without {config.Entity}, such as {new PgId(first.Pool, first.Seed)}; "
-                + $"start the other OSDs, wait until 'cairn status' shows the PGs as active, and retry. {ForceHint}");
+                $"{needing.Count} PG(s) may still need {config.Entity}, such as {new PgId(first.Pool, first.Seed)} ({first.State}); "
+                + "start any other OSDs that are down, wait until the PGs are active without unfound objects or scrub errors, and retry. "
+                + $"If that is impossible, copy the disk first. {ForceHint}");
         }
     }
+
+    /// <summary>An unfound object, or the good copy of a damaged one, may be on this OSD.</summary>
+    internal static bool MayNeed(PgStat pg, EntityName osd) =>
+        (pg.States & (PgStates.Active | PgStates.Stale | PgStates.Inconsistent)) != PgStates.Active
+        || pg.ObjectsUnfound > 0 || pg.Acting.Any(o => o >= 0 && EntityName.Osd(o) == osd);
 }

@@ -35,7 +35,7 @@ internal static class StoreCommands
         Option<bool> confirm = new("--yes-i-really-mean-it")
             { Description = "Confirm that data may be lost. Without this option, the command only reports what would be lost." };
         Option<bool> force = new("--force")
-            { Description = "Proceed even if PGs are not active without this OSD. Their other replicas may then lose writes too." };
+            { Description = "Proceed even if PGs may still need this OSD. Their other replicas may then lose writes too." };
         Add(
             new Command(
                 "fsck",
