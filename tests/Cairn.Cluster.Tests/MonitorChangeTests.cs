@@ -47,6 +47,10 @@ public sealed class MonitorChangeTests
             await cluster.DevAsync("kill", leader);
             await added;
             await cluster.DevAsync("start", leader);
+
+            // The next kill must be the only failure, or the monitors rightly refuse the removal below.
+            string all = $"{4 + i} daemons, quorum {string.Join(',', "abcde"[..(4 + i)].ToCharArray())} ";
+            await Hang.UntilAsync(() => cluster.CairnAsync("mon", "stat"), s => s.StartsWith(all, StringComparison.Ordinal));
         }
 
         string last = await cluster.GetLeaderAsync();
