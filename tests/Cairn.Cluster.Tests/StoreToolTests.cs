@@ -44,11 +44,17 @@ public sealed class StoreToolTests
         await cluster.DevAsync("stop", "osd.0", "osd.1", "osd.2");
         ErrorAssert.Printed(ErrorCode.PgUnavailable, (await StoreAsync(cluster, "remove-pg", pg, "--yes-i-really-mean-it")).Error);
 
-        // A removed replica is rebuilt.
         await cluster.DevAsync("start", "osd.1", "osd.2");
         await cluster.WaitForAsync(
             "the PG active without osd.0",
             static s => s.OsdsUp == 2 && s.PgStates.All(static p => p.State.StartsWith("active", StringComparison.Ordinal)));
+
+        // The other PGs count too, because the replica may contain their objects after a split.
+        await cluster.CairnAsync("pool", "create", "inactive", "--pg-num", "1", "--min-size", "3");
+        ErrorAssert.Printed(ErrorCode.PgUnavailable, (await StoreAsync(cluster, "remove-pg", pg, "--yes-i-really-mean-it")).Error);
+        await cluster.CairnAsync("pool", "rm", "inactive", "inactive", "--yes-i-really-mean-it");
+
+        // A removed replica is rebuilt.
         Assert.Equal(1, (await StoreAsync(cluster, "remove-pg", pg)).ExitCode);
         (await StoreAsync(cluster, "remove-pg", pg, "--yes-i-really-mean-it")).EnsureSuccess();
         Assert.Equal("", (await StoreAsync(cluster, "list-pgs")).EnsureSuccess().Output);

@@ -105,6 +105,35 @@ public sealed class SafetyTests
     }
 
     [Theory]
+    [InlineData("active+undersized+degraded", new[] { 1, 2 }, true)]
+    [InlineData("active+undersized+degraded+recovering", new[] { 1 }, false)]
+    [InlineData("undersized+degraded+peered", new[] { 1, 2 }, false)]
+    public void A_stopped_OSD_can_discard_writes_once_the_PGs_are_active_and_complete_without_it(string state, int[] complete, bool isSafe)
+    {
+        World world = World.WithOsds(3);
+        world.CreatePool("p");
+        ReportAll(world);
+        Assert.False(CanDiscard(world, 0));
+        world.MarkDown(0);
+        Assert.False(CanDiscard(world, 0));
+        ReportAll(world, state, sequence: 2, complete);
+        Assert.Equal(isSafe, CanDiscard(world, 0));
+    }
+
+    [Fact]
+    public void A_stopped_OSD_cannot_discard_writes_until_the_children_of_a_split_are_active()
+    {
+        World world = World.WithOsds(3);
+        world.CreatePool("p");
+        world.MarkDown(0);
+        ReportAll(world, "active+undersized+degraded");
+        world.Command(new Command { PoolSet = new PoolSet { Pool = "p", Variable = "pg_num", Value = "16" } });
+        Assert.False(CanDiscard(world, 0));
+        ReportAll(world, "active+undersized+degraded", sequence: 2);
+        Assert.True(CanDiscard(world, 0));
+    }
+
+    [Theory]
     [InlineData("a,b,c", "a,b,c", "a", true)]
     [InlineData("a,b,c", "a,b,c", "a,b", false)]
     [InlineData("a,b,c", "a,b", "b", false)]
@@ -118,6 +147,9 @@ public sealed class SafetyTests
     private string? GetStopRefusal(World world, int osd) => CheckStop(world, osd).Reason;
 
     private SafetyVerdict CheckStop(World world, int osd) => OkToStopChecker.Check(world.Map, [new OsdId(osd)], GetViews(world));
+
+    private bool CanDiscard(World world, int osd) =>
+        SafeToDestroyChecker.CheckOfflineDiscard(world.Map, [new OsdId(osd)], GetViews(world)).Reason is null;
 
     private string? GetDestroyRefusal(World world, int osd) => DestroyVerdict(world, osd).Reason;
 

@@ -44,4 +44,16 @@ public static class SafeToDestroyChecker
                 + $"and may need data that is stored only on {string.Join(", ", withData)}",
                 [.. unclean.Select(v => $"pg {v.Pg} is {v.State}")]);
     }
+
+    /// <summary>Checks whether stopped OSDs can discard acknowledged writes without harming the other replicas.</summary>
+    /// <remarks>
+    /// Peering trusts each member of the last activation to have every acknowledged write, so an OSD that has lost some can make the others
+    /// roll them back. Once a PG has been activated without the OSD, its replica is merely out of date. All PGs are checked, because a
+    /// stopped OSD stores the objects of a new PG in its parent.
+    /// </remarks>
+    public static SafetyVerdict CheckOfflineDiscard(OsdMap map, IEnumerable<OsdId> osds, IEnumerable<PgView> pgs) =>
+        osds.Select(osd => map.IsUp(osd) ? $"{osd} is still marked up" : DrainChecker.CheckDiscard(map, osd, pgs))
+            .FirstOrDefault(static reason => reason is not null) is { } first
+            ? SafetyVerdict.CreateUnsafe(ErrorCode.PgUnavailable, first)
+            : SafetyVerdict.Safe;
 }

@@ -26,9 +26,12 @@ internal sealed class SafetyRpcHandler(
         (MonitorState state, ClusterObservation seen) = await ObserveAsync(true, request.Buckets.Count > 0, cancellationToken);
         OsdId[] osds = [.. ResolveOsds(request, state.Map!).Distinct()];
         string[] names = request.Kind == SafetyCheckKind.Stop ? [.. ResolveMonitors(request, state.Map!, seen)] : [];
-        SafetyVerdict verdict = request.Kind == SafetyCheckKind.Destroy
-            ? SafeToDestroyChecker.Check(state.Map!, osds, seen.Pgs)
-            : SafetyPolicy.CheckOkToStop(state, osds, names, seen);
+        SafetyVerdict verdict = request switch
+        {
+            { Kind: SafetyCheckKind.Destroy, Discard: true } => SafeToDestroyChecker.CheckOfflineDiscard(state.Map!, osds, seen.Pgs),
+            { Kind: SafetyCheckKind.Destroy } => SafeToDestroyChecker.Check(state.Map!, osds, seen.Pgs),
+            _ => SafetyPolicy.CheckOkToStop(state, osds, names, seen),
+        };
         SafetyReply reply = new() { Safe = verdict.Reason is null, Reason = verdict.Reason ?? "" };
         (reply.ErrorNumber, reply.DetailCount) = ((uint)(verdict.Code ?? 0), (uint)verdict.Detail.Length);
         reply.Detail.AddRange(verdict.Detail.Take(MaxDetailLines));

@@ -3,11 +3,14 @@ using System.Globalization;
 using Cairn.Configuration;
 using Cairn.Linux;
 using Cairn.Maps;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;
 using Cairn.Osd.Maps;
+using Cairn.Security;
 using Cairn.Store.Tools;
 using Google.Protobuf;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Osd.Commands;
 
@@ -183,7 +186,7 @@ internal static class StoreCommands
 
         if (!force)
         {
-            await DiscardGuard.ThrowIfUnsafeAsync(config, pg, stopping);
+            await ThrowIfUnsafeToDiscardAsync(config, stopping);
         }
 
         if (pg == PersistentMapStore.MetaCollection || !await StoreTool.RemovePgAsync(directory, pg, stopping))
@@ -242,13 +245,40 @@ internal static class StoreCommands
 
         if (!force)
         {
-            await DiscardGuard.ThrowIfUnsafeAsync(config, pg: null, stopping);
+            await ThrowIfUnsafeToDiscardAsync(config, stopping);
         }
 
         StoreTool.TruncateWal(directory);
         Console.WriteLine(
             $"truncated the WAL ({corruption.Description}): discarded transactions {corruption.FirstLost} to {corruption.LastLost}");
         return 0;
+    }
+
+    private static async Task ThrowIfUnsafeToDiscardAsync(CairnConfig config, CancellationToken stopping)
+    {
+        const string ForceHint = "With --force, the other replicas may discard acknowledged writes too";
+        int id = int.Parse(config.Entity.Id, CultureInfo.InvariantCulture);
+        SafetyRequest request = new() { Kind = SafetyCheckKind.Destroy, Discard = true, Osds = { id } };
+        SafetyReply reply;
+        try
+        {
+            using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
+            await using MonitorSession monitors = new(config, identity, NullLogger.Instance);
+            reply = await monitors.CallAsync((m, call) => m.AskSafetyAsync(request, call), stopping);
+        }
+        catch (MonitorException e)
+        {
+            throw new OsdStartException(
+                ErrorCode.PgUnavailable, $"cannot check whether the PGs are active without {config.Entity}: {e.Message}. {ForceHint}");
+        }
+
+        if (!reply.Safe)
+        {
+            throw new OsdStartException(
+                ErrorCode.PgUnavailable,
+                $"{reply.Reason}; start any other OSDs that are down, wait until all PGs have recovered, and retry. "
+                + $"If that is impossible, copy the disk first. {ForceHint}");
+        }
     }
 
     /// <summary>The store tool rejects a missing or existing PG with an <see cref="ArgumentException"/> that names no parameter.</summary>
