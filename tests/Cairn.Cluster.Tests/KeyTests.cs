@@ -50,10 +50,13 @@ public sealed class KeyTests
         await using CairnClient host = await CairnClient.ConnectAsync(CairnClientOptions.FromFile(conf, "client.other"));
         await using Volume volume = await (await VolumePool.OpenAsync(host, "vms")).OpenAsync("db");
 
-        ProcessResult refused = await cluster.TryCairnAsync("host", "add", "other", "--pool", "secret");
+        ProcessResult refused = await cluster.TryCairnAsync("host", "add", "third", "other", "--pool", "secret");
         ErrorAssert.Printed(ErrorCode.ConfirmationRequired, refused.Error);
         Assert.Contains("vms/db", refused.Error, StringComparison.Ordinal);
         Assert.DoesNotContain("secret", await cluster.CairnAsync("auth", "get", "client.other"), StringComparison.Ordinal);
+        Assert.NotEqual(0, (await cluster.TryCairnAsync("host", "add", "third", "--ttl", "9999d")).ExitCode);
+        Assert.NotEqual(0, (await cluster.TryCairnAsync("host", "add", "third", "--monitor", "--pool", "a,b")).ExitCode);
+        Assert.DoesNotContain("third", await cluster.CairnAsync("auth", "ls", "-f", "json"), StringComparison.Ordinal);
 
         string added = await cluster.CairnAsync("host", "add", "other", "--pool", "secret", "--yes-i-really-mean-it");
         await AuthAdmin.JoinAsync(added.Split("<<<")[1].Trim(), conf);

@@ -8,6 +8,7 @@ using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Options;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
@@ -61,6 +62,14 @@ internal static class JoinTokens
             TrustedCas = { monitors.Identity.TrustedCas.Encode() },
             MsMode = config.GetText("ms_mode"),
         };
+    }
+
+    /// <summary>Withdraws a token, with those that depend on it. It is not an error if the token has expired.</summary>
+    public static Task WithdrawAsync(MonitorConnection monitors, Token token, CancellationToken cancellationToken)
+    {
+        AuthRevokeOne revoke =
+            new() { Entity = $"{GetEntity(token.Claim)}", TokenId = CredentialIds.FromHash(SHA256.HashData(token.Claim.Span)) };
+        return monitors.SubmitAsync(new() { AuthRevokeOne = revoke }, cancellationToken);
     }
 
     public static async Task<JoinResult> JoinAsync(string text, string configFile, string? expected, CancellationToken cancellationToken)

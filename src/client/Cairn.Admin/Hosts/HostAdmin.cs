@@ -18,11 +18,15 @@ public sealed class HostAdmin
 
     internal HostAdmin(MonitorConnection monitors) => _monitors = monitors;
 
-    /// <summary>Prepares a new or reinstalled host, and returns the single-use token that `cairn-bootstrap --join` redeems on it.</summary>
-    /// <remarks>The host gets the client "client.HOST", which can create OSDs. It is therefore trusted with all data.</remarks>
-    /// <param name="host">The short host name.</param>
-    public Task<HostToken> AddAsync(string host, HostJoinOptions options, CancellationToken cancellationToken = default) =>
-        HostEnrollment.AddAsync(_monitors, host, options, cancellationToken);
+    /// <summary>Prepares new or reinstalled hosts, and returns a single-use token for `cairn-bootstrap --join` on each.</summary>
+    /// <remarks>
+    /// A host gets the client "client.HOST", which can create OSDs. It is therefore trusted with all data. If any host's token is refused,
+    /// no host is added.
+    /// </remarks>
+    /// <param name="hosts">The short host names.</param>
+    public Task<IReadOnlyList<HostToken>> AddAsync(
+        IEnumerable<string> hosts, HostJoinOptions options, CancellationToken cancellationToken = default) =>
+        HostEnrollment.AddAsync(_monitors, [.. hosts.Distinct()], options, cancellationToken);
 
     /// <summary>Allows a host that has been added to attach and serve the volumes of a pool.</summary>
     public Task<CommandOutcome> GrantPoolAsync(string host, string pool, CancellationToken cancellationToken = default) =>

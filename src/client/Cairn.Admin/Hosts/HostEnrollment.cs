@@ -1,6 +1,7 @@
 using Cairn.Admin.Auth;
 using Cairn.Admin.Connection;
 using Cairn.Admin.Monitors;
+using Cairn.Client;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Maps;
@@ -11,18 +12,85 @@ using Cairn.Messaging.Wire;
 namespace Cairn.Admin.Hosts;
 
 /// <summary>
-/// Gives a host its own client, and one token for all the keys that it needs. Every step can be repeated, and none revokes anything:
+/// Gives a host its own client, and one token for all the keys that it needs. Every step can be repeated, and none revokes a key:
 /// the keys of a previous installation are revoked when the host redeems the token.
 /// </summary>
 internal static class HostEnrollment
 {
     private const int MaxNameLength = 63;
 
-    public static async Task<HostToken> AddAsync(
-        MonitorConnection monitors, string host, HostJoinOptions options, CancellationToken cancellationToken)
+    public static async Task<IReadOnlyList<HostToken>> AddAsync(
+        MonitorConnection monitors, string[] hosts, HostJoinOptions options, CancellationToken cancellationToken)
     {
-        EntityName client = GetClient(host);
+        if (options.MovedOsds.Count > 0 && hosts.Length > 1)
+        {
+            throw new AdminException(ErrorCode.Usage, "moved OSDs (--osd) require a single host");
+        }
+
+        EntityName[] clients = [.. hosts.Select(GetClient)];
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
+        List<(string Host, Token Token, List<EntityName> Daemons)> created = [];
+        Task<Token> CreateAsync(EntityName entity, bool confirm, Token? parent) => JoinTokens.CreateAsync(
+            monitors, new CertificateRequest(entity, [], Confirm: confirm), options.Lifetime, cancellationToken, parent: parent);
+        try
+        {
+            // All tokens come first, because any of them can be refused, and they are useless to everyone until they are returned.
+            foreach ((string host, EntityName client) in hosts.Zip(clients))
+            {
+                ThrowIfClientHasOtherUse(map, client);
+                List<EntityName> daemons = await ListDaemonsAsync(monitors, map, host, options, cancellationToken);
+                Token token = await CreateAsync(client, options.Confirm, parent: null);
+                created.Add((host, token, daemons));
+                foreach (EntityName daemon in daemons)
+                {
+                    // An OSD that is up again when the token is redeemed has not lost its key.
+                    token.DaemonClaims.Add((await CreateAsync(daemon, confirm: !daemon.IsOsd, token)).Claim);
+                }
+            }
+
+            foreach ((string host, Token token, _) in created)
+            {
+                token.Epoch = (await GrantAsync(monitors, host, options.Pools, ["profile osd-host"], cancellationToken)).Epoch;
+            }
+        }
+        catch (AdminException e) when (e.Status is not (CairnStatus.Unreachable or CairnStatus.TimedOut or CairnStatus.OutcomeUnknown))
+        {
+            foreach ((_, Token token, _) in created)
+            {
+                await JoinTokens.WithdrawAsync(monitors, token, cancellationToken);
+            }
+
+            throw;
+        }
+
+        return [.. created.Select(static c => new HostToken(c.Host, JoinTokens.Format(c.Token), [.. c.Daemons.Select(d => $"{d}")]))];
+    }
+
+    /// <summary>Adds grants to the host's client, which is created if necessary. Its other grants are kept.</summary>
+    public static async Task<CommandOutcome> GrantAsync(
+        MonitorConnection monitors, string host, IEnumerable<string> pools, string[] monGrants, CancellationToken cancellationToken)
+    {
+        static string Append(string caps, IEnumerable<string> grants) =>
+            string.Join(", ", caps.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Union(grants));
+
+        string entity = $"{GetClient(host)}";
+        string[] volumes = [.. pools.Select(static pool => pool.AsSpan().ContainsAny(",; \t")
+            ? throw new AdminException(ErrorCode.InvalidName, $"invalid pool name '{pool}': specify each pool separately")
+            : $"profile volumes pool={pool}")];
+        OsdMap map = await monitors.GetMapAsync(cancellationToken);
+        ClientCaps old = ClientCaps.Get(map, entity);
+        Capabilities caps = new() { Mon = Append(old.Mon, [.. monGrants, .. volumes]), Osd = Append(old.Osd, volumes) };
+        return await monitors.ApplyAsync(
+            map.Auth.ContainsKey(entity) || monGrants.Length == 0
+                ? new() { AuthCaps = new() { Entity = entity, Caps = caps } }
+                : new() { AuthAdd = new() { Entity = entity, Caps = caps } },
+            cancellationToken);
+    }
+
+    /// <summary>Lists the daemons on the host that need new keys.</summary>
+    private static async Task<List<EntityName>> ListDaemonsAsync(
+        MonitorConnection monitors, OsdMap map, string host, HostJoinOptions options, CancellationToken cancellationToken)
+    {
         int[] stopped = [.. map.GetOsdIds().Where(o => map.GetOsd(o) is { Up: false, Destroyed: false }).Select(static o => o.Value)];
         if (options.MovedOsds.Except(stopped).ToArray() is [var unavailable, ..])
         {
@@ -46,54 +114,7 @@ internal static class HostEnrollment
             }
         }
 
-        ThrowIfClientHasOtherUse(map, client);
-        Task GrantAllAsync() => GrantAsync(monitors, host, options.Pools, ["profile osd-host"], cancellationToken);
-        Task<Token> CreateAsync(EntityName entity, bool confirm, Token? parent) => JoinTokens.CreateAsync(
-            monitors, new CertificateRequest(entity, [], Confirm: confirm), options.Lifetime, cancellationToken, parent: parent);
-
-        // The token of an existing client can be refused, and a refused command must not have granted anything.
-        bool exists = map.Auth.ContainsKey($"{client}");
-        if (!exists)
-        {
-            await GrantAllAsync();
-        }
-
-        Token token = await CreateAsync(client, options.Confirm, parent: null);
-        if (exists)
-        {
-            await GrantAllAsync();
-        }
-
-        foreach (EntityName daemon in daemons)
-        {
-            // An OSD that is up again when the token is redeemed has not lost its key.
-            Token next = await CreateAsync(daemon, confirm: !daemon.IsOsd, token);
-            token.DaemonClaims.Add(next.Claim);
-            token.Epoch = next.Epoch;
-        }
-
-        return new HostToken(host, JoinTokens.Format(token), [.. daemons.Select(static d => $"{d}")]);
-    }
-
-    /// <summary>Adds grants to the host's client, which is created if necessary. Its other grants are kept.</summary>
-    public static async Task<CommandOutcome> GrantAsync(
-        MonitorConnection monitors, string host, IEnumerable<string> pools, string[] monGrants, CancellationToken cancellationToken)
-    {
-        static string Append(string caps, IEnumerable<string> grants) =>
-            string.Join(", ", caps.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Union(grants));
-
-        string entity = $"{GetClient(host)}";
-        string[] volumes = [.. pools.Select(static pool => pool.AsSpan().ContainsAny(",; \t")
-            ? throw new AdminException(ErrorCode.InvalidName, $"invalid pool name '{pool}': specify each pool separately")
-            : $"profile volumes pool={pool}")];
-        OsdMap map = await monitors.GetMapAsync(cancellationToken);
-        ClientCaps old = ClientCaps.Get(map, entity);
-        Capabilities caps = new() { Mon = Append(old.Mon, [.. monGrants, .. volumes]), Osd = Append(old.Osd, volumes) };
-        return await monitors.ApplyAsync(
-            map.Auth.ContainsKey(entity) || monGrants.Length == 0
-                ? new() { AuthCaps = new() { Entity = entity, Caps = caps } }
-                : new() { AuthAdd = new() { Entity = entity, Caps = caps } },
-            cancellationToken);
+        return daemons;
     }
 
     /// <summary>The token would give the host this client's capabilities, and revoke its keys.</summary>

@@ -18,22 +18,15 @@ internal static class HostCommands
             static ids => ids.Select(static id => int.TryParse(id, out int n) ? n : throw Invalid("OSD ID", id, "a number")).ToArray()),
         Duration("--ttl", "Lifetime of the tokens. Default: 1h.", "1h"),
         Confirm("Proceed even if a host has volumes open. Joining revokes the key with which they were opened."),
-        async (cli, hosts, monitor, pools, osds, ttl, confirm) =>
-        {
-            HostJoinOptions options = new() { Monitor = monitor, Pools = pools, MovedOsds = osds, Lifetime = ttl, Confirm = confirm };
-            List<HostToken> tokens = [];
-            foreach (string host in osds is [_, ..] && hosts.Length > 1 ? throw Usage("--osd requires a single host") : hosts)
-            {
-                tokens.Add(await cli.Admin.Hosts.AddAsync(host, options, cli.Token));
-            }
-
-            await cli.Show<IReadOnlyList<HostToken>>(tokens, all => all.SelectMany(t => new[]
+        (cli, hosts, monitor, pools, osds, ttl, confirm) => cli.ShowAsync(
+            cli.Admin.Hosts.AddAsync(
+                hosts, new() { Monitor = monitor, Pools = pools, MovedOsds = osds, Lifetime = ttl, Confirm = confirm }, cli.Token),
+            tokens => tokens.SelectMany(t => new[]
             {
                 $"On {t.Host}, run this as root within {FormatDuration(ttl)}"
                     + (t.Daemons.Count > 0 ? $" (it also starts {string.Join(", ", t.Daemons)}):" : ":"),
                 $"  cairn-bootstrap --join <<<{t.Token}",
-            }));
-        });
+            })));
 
     public static Command Create() => Group(
         "host", "Manage OSD hosts: add them, list their disks, put them into maintenance mode or remove them.",

@@ -107,7 +107,7 @@ internal static partial class KeyRevocationHandler
                 ErrorCode.ConfirmationRequired,
                 $"{entity} has volumes open ({open}), and I/O to them would block until a new "
                 + "certificate is installed on each of those hosts; pass --yes-i-really-mean-it to confirm, "
-                + "or issue the certificate or token with --keep-old");
+                + $"or keep the old certificate valid with 'cairn auth token {entity} --keep-old'");
         }
 
         bool isInService = ParseOsdEntity(entity) is { } osd
