@@ -445,6 +445,17 @@ public sealed class HealthTests
         Assert.DoesNotContain("osd out", SafeToDestroyChecker.Check(world.Map, [new OsdId(2)], pgs).Reason, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void Replicas_that_remain_after_the_size_was_lowered_raise_no_warning()
+    {
+        World world = CreateHealthyCluster();
+        HealthInput before = Input(world);
+        world.Command(new Command { PoolSet = new PoolSet { Pool = "p", Variable = "size", Value = "2", Force = true } });
+        PgView[] pgs = [.. before.Pgs.Select(v => v with { Mapping = world.Map.MapPg(v.Pg) with { Acting = v.Mapping.Acting } })];
+
+        Assert.DoesNotContain("TOO_FEW_OSDS", Codes(HealthEvaluator.Evaluate(Input(world) with { Pgs = pgs })));
+    }
+
     private World CreateHealthyCluster()
     {
         World world = World.WithOsds(3);

@@ -42,7 +42,9 @@ internal static class OsdHealth
         else if (!input.Map.Osds.Any(static o => o is { Up: false, In: true }))
         {
             // These PGs keep their data on the OSDs that are out, so they are not degraded, but they stay remapped forever.
-            var pools = input.Pgs.Where(static v => v.Mapping.Up.Count(IsValid) < v.Mapping.Acting.Count(IsValid)).GroupBy(v => v.Pg.Pool);
+            var pools = input.Pgs
+                .Where(v => v.Mapping.Up.Count(IsValid) < Math.Min(v.Mapping.Acting.Count(IsValid), input.Map.Pools[v.Pg.Pool].Size))
+                .GroupBy(static v => v.Pg.Pool);
             checks.AddIfAny(
                 "TOO_FEW_OSDS",
                 HealthSeverity.HealthWarn,
