@@ -29,6 +29,8 @@ public sealed class VolumeUpgradeTests
         string[] conf = await File.ReadAllLinesAsync(cluster.ConfPath);
         await File.WriteAllLinesAsync(cluster.ConfPath, conf.Where(static line => !line.StartsWith(Option, StringComparison.Ordinal)));
         await cluster.DevAsync("start", "mon.a");
+        await cluster.CairnAsync("wait", "feature-level", "--timeout", $"{Hang.Limit.TotalSeconds}s");
+        Assert.DoesNotContain("monitor feature level", await cluster.CairnAsync("versions"), StringComparison.Ordinal);
         await Hang.UntilAsync(() => cluster.TryCairnAsync("volume", "snapshot", "create", "vms/old@s"), static run => run.ExitCode == 0);
 
         // The writer registers the handle that it opened before the migration, and keeps its lock.

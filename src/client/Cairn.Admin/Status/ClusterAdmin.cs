@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using Cairn.Admin.Connection;
 using Cairn.Admin.Pgs;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
@@ -193,6 +194,22 @@ public sealed class ClusterAdmin
             return status.Health.Status != HealthSeverity.HealthOk
                 ? string.Join("; ", status.Health.Checks.Where(static c => !c.Muted).Select(static c => c.Summary))
                 : unreported == 0 ? null : $"{unreported} PG(s) have not reported their state yet";
+        },
+        timeout,
+        cancellationToken);
+
+    /// <summary>
+    /// Waits until the monitors use the highest feature level that all of them support. The leader enables it a moment after the last
+    /// monitor has been upgraded. There is nothing to wait for while a monitor is unreachable.
+    /// </summary>
+    /// <inheritdoc cref="WaitUntilCleanAsync"/>
+    public Task<TimeSpan> WaitForFeatureLevelAsync(TimeSpan timeout, CancellationToken cancellationToken = default) => WaitAsync(
+        async () =>
+        {
+            ClusterVersions versions = await GetVersionsAsync(cancellationToken);
+            uint supported = versions.Daemons.Where(static d => EntityName.Parse(d.Name).Type == EntityType.Monitor)
+                .Min(static d => d.FeatureLevel);
+            return versions.FeatureLevel < supported ? $"the monitors use feature level {versions.FeatureLevel} of {supported}" : null;
         },
         timeout,
         cancellationToken);

@@ -110,6 +110,9 @@ internal static class StatusCommands
             "health-ok", "Wait until the cluster's health is HEALTH_OK.", Timeout,
             (cli, timeout) => ShowWaitAsync(cli, "HEALTH_OK", cli.Admin.Cluster.WaitUntilHealthyAsync(timeout, cli.Token))),
         Define(
+            "feature-level", "Wait until the monitors use the highest feature level that all of them support.", Timeout,
+            (cli, timeout) => ShowWaitAsync(cli, "feature level enabled", cli.Admin.Cluster.WaitForFeatureLevelAsync(timeout, cli.Token))),
+        Define(
             "osd", "Wait until an OSD is up, down, in or out.",
             Osd, Text("state", "State to wait for: up, down, in or out.").OneOf("up", "down", "in", "out"), Timeout,
             (cli, osd, state, timeout) => ShowWaitAsync(cli, $"osd.{osd} {state}", cli.Admin.Cluster.WaitForOsdAsync(
