@@ -2,6 +2,7 @@ using System.Text.Json;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Common;
+using Cairn.Store.Tools;
 
 namespace Cairn.Cluster.Tests;
 
@@ -65,6 +66,45 @@ public sealed class StoreToolTests
         using JsonDocument query = JsonDocument.Parse(await cluster.CairnAsync("pg", "query", pg));
         Assert.Equal(
             [0, 0], query.RootElement.GetProperty("peers").EnumerateArray().Select(static p => p.GetProperty("missing").GetInt32()));
+    }
+
+    [Fact]
+    public async Task A_PG_is_not_imported_beside_its_parent_or_children_and_an_interrupted_split_is_removed_with_the_parent()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
+        await cluster.CreatePoolAsync("data", size: 1, pgs: 1);
+        await cluster.DevAsync("stop", "osd.0");
+        (string parent, string child) = (Path.Combine(cluster.DataDirectory, "parent"), Path.Combine(cluster.DataDirectory, "child"));
+        (await StoreAsync(cluster, "export", "1.0", parent)).EnsureSuccess();
+        await cluster.DevAsync("start", "osd.0");
+        await cluster.CairnAsync("pool", "set", "data", "pg_num", "2");
+        await cluster.WaitForAsync("the split", static s => s.PgStates.Any(static p => p is { State: "active+clean", Pgs: 2 }));
+        await cluster.DevAsync("stop", "osd.0");
+        (await StoreAsync(cluster, "export", "1.1", child)).EnsureSuccess();
+
+        await RemoveAsync("1.0");
+        ErrorAssert.Printed(ErrorCode.AlreadyExists, (await StoreAsync(cluster, "import", parent)).Error);
+        Assert.Equal("1.1\n", (await StoreAsync(cluster, "list-pgs")).Output);
+
+        // Without the check, the import leaves the same state as a crash after the child's metadata was stored.
+        await using (FileStream input = File.OpenRead(parent))
+        {
+            await StoreTool.ImportPgAsync(Path.Combine(cluster.DataDirectory, "osd.0"), input, CancellationToken.None);
+        }
+
+        ErrorAssert.Printed(ErrorCode.PgNotFound, (await StoreAsync(cluster, "export", "1.1", child + "2")).Error);
+        await RemoveAsync("1.0");
+        Assert.Equal("", (await StoreAsync(cluster, "list-pgs")).EnsureSuccess().Output);
+
+        (await StoreAsync(cluster, "import", parent)).EnsureSuccess();
+        ErrorAssert.Printed(ErrorCode.AlreadyExists, (await StoreAsync(cluster, "import", child)).Error);
+
+        await RemoveAsync("1.0");
+        await File.WriteAllBytesAsync(parent, (await File.ReadAllBytesAsync(parent))[..^5]);
+        ErrorAssert.Printed(ErrorCode.FileCorrupt, (await StoreAsync(cluster, "import", parent)).Error);
+
+        async Task RemoveAsync(string pg) =>
+            (await StoreAsync(cluster, "remove-pg", pg, "--force", "--yes-i-really-mean-it")).EnsureSuccess();
     }
 
     private static Task<ProcessResult> StoreAsync(TestCluster cluster, params string[] arguments) =>

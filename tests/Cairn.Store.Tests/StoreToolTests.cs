@@ -30,6 +30,19 @@ public sealed class StoreToolTests
     }
 
     [Fact]
+    public async Task A_pg_from_another_cluster_is_not_imported()
+    {
+        using var from = new TemporaryStore();
+        await Populate(from);
+        var archive = new MemoryStream();
+        await StoreTool.ExportPgAsync(from.Directory, (await StoreTool.ListPgsAsync(from.Directory, default))[0], archive, default);
+        string other = Path.Combine(from.Directory, "other");
+        ObjectStore.Create(other, TemporaryStore.Identity with { Fsid = Guid.NewGuid() }, TemporaryStore.Small);
+        archive.Position = 0;
+        await Assert.ThrowsAsync<MalformedDataException>(() => StoreTool.ImportPgAsync(other, archive, default));
+    }
+
+    [Fact]
     public async Task A_corrupt_archive_is_rejected_and_leaves_nothing_behind()
     {
         using var from = new TemporaryStore();

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Hosting;
 
@@ -28,6 +29,24 @@ public sealed class StoredPgIndex
         }
 
         return stored;
+    }
+
+    /// <summary>
+    /// Finds a stored PG whose hash range overlaps that of a PG to be imported. One of the two would later split into the other, and
+    /// overwrite it.
+    /// </summary>
+    /// <param name="meta">One of the imported PG's metadata entries. Only the one that has its pg_num can lead to a result.</param>
+    public static PgId? FindOverlap(IObjectCatalog catalog, PgId pg, SetMeta meta)
+    {
+        static bool Covers(PgId parent, ReadOnlySpan<byte> info, PgId child)
+        {
+            uint pgNum = Math.Max(PgStorage.ReadPgNum(info), parent.Seed + 1);
+            return parent with { Seed = child.Seed } == child
+                && ObjectHash.StableMod(child.Seed, pgNum, ObjectHash.GetPgNumMask(pgNum)) == parent.Seed;
+        }
+
+        return meta.Key != MetaKeys.Info ? null : Load(catalog)._epochs.Keys.Cast<PgId?>().FirstOrDefault(
+            other => Covers(pg, meta.Value.Span, other!.Value) || Covers(other.Value, catalog.GetMeta(other.Value, MetaKeys.Info), pg));
     }
 
     /// <summary>Returns the oldest epoch that the OSD has to fetch.</summary>

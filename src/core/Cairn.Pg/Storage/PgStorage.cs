@@ -218,6 +218,16 @@ internal static class PgStorage
         return catalog.GetMeta(parent, MetaKeys.Info) is { } info && ReadEpoch(info) < splitIn;
     }
 
+    /// <summary>Reads the pool's pg_num from the value of <see cref="MetaKeys.Info"/>. Returns 0 if an older release stored it.</summary>
+    public static uint ReadPgNum(ReadOnlySpan<byte> info)
+    {
+        var reader = new ByteReader(info);
+        ValidateFormatVersion(reader.ReadByte());
+        PgCodec.ReadEpoch(ref reader);
+        PgCodec.ReadInfo(ref reader);
+        return reader.Remaining > 0 ? reader.ReadVarUInt32() : 0;
+    }
+
     private static Epoch ReadEpoch(byte[] info)
     {
         var reader = new ByteReader(info);

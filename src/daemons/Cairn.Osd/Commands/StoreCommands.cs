@@ -6,7 +6,11 @@ using Cairn.Maps;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;
+using Cairn.Objects.Binary;
+using Cairn.Objects.Transactions;
 using Cairn.Osd.Maps;
+using Cairn.Pg;
+using Cairn.Pg.Hosting;
 using Cairn.Security;
 using Cairn.Store.Tools;
 using Google.Protobuf;
@@ -86,7 +90,22 @@ internal static class StoreCommands
                 command.Options.Add(option);
             }
 
-            command.SetAction((parsed, stopping) => guard(() => run(parsed, stopping)));
+            command.SetAction((parsed, stopping) => guard(async () =>
+            {
+                try
+                {
+                    return await run(parsed, stopping);
+                }
+                catch (OperationCanceledException)
+                {
+                    // A signal is a success only for the daemon.
+                    throw new OsdStartException(ErrorCode.Interrupted, $"'store {command.Name}' was interrupted before it completed");
+                }
+                catch (MalformedDataException e)
+                {
+                    throw new OsdStartException(ErrorCode.FileCorrupt, e.Message);
+                }
+            }));
             store.Subcommands.Add(command);
         }
     }
@@ -159,6 +178,13 @@ internal static class StoreCommands
 
     private static async Task<int> ExportAsync(string directory, PgId pg, string file, CancellationToken stopping)
     {
+        if (await StoreTool.ReadDaemonMetadataAsync(directory, s => s.ListCollections().Contains(pg) && IsIncomplete(s, pg), stopping))
+        {
+            throw new OsdStartException(
+                ErrorCode.PgNotFound,
+                $"pg {pg} is left over from an interrupted split or import; after a split, its objects are still in its parent");
+        }
+
         await using Stream output = file == "-" ? Console.OpenStandardOutput() : new FileStream(file, FileMode.CreateNew);
         long objects = await TranslatePgErrorAsync(StoreTool.ExportPgAsync(directory, pg, output, stopping), ErrorCode.PgNotFound);
         await Console.Error.WriteLineAsync($"exported pg {pg} ({objects} object(s))");
@@ -168,10 +194,25 @@ internal static class StoreCommands
     private static async Task<int> ImportAsync(string directory, string file, CancellationToken stopping)
     {
         await using Stream input = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
-        PgId pg = await TranslatePgErrorAsync(StoreTool.ImportPgAsync(directory, input, stopping), ErrorCode.AlreadyExists);
+        PgId pg =
+            await TranslatePgErrorAsync(StoreTool.ImportPgAsync(directory, input, stopping, ThrowIfOverlaps), ErrorCode.AlreadyExists);
         Console.WriteLine($"imported pg {pg}");
         return 0;
     }
+
+    private static void ThrowIfOverlaps(IObjectCatalog store, PgId pg, SetMeta meta)
+    {
+        if (StoredPgIndex.FindOverlap(store, pg, meta) is { } other)
+        {
+            throw new OsdStartException(
+                ErrorCode.AlreadyExists,
+                $"pg {pg} overlaps pg {other} in this store, because only one of them has been split; "
+                + "import it into an OSD that has no such PG, for example a new one with weight 0");
+        }
+    }
+
+    /// <summary>The empty children of an interrupted split are recognized by their parent, so they must not outlive it.</summary>
+    private static bool IsIncomplete(IObjectCatalog store, PgId pg) => PlacementGroup.GetStoredEpoch(store, pg) is null;
 
     private static async Task<int> RemovePgAsync(CairnConfig config, PgId pg, bool confirmed, bool force, CancellationToken stopping)
     {
@@ -189,7 +230,7 @@ internal static class StoreCommands
             await ThrowIfUnsafeToDiscardAsync(config, stopping);
         }
 
-        if (pg == PersistentMapStore.MetaCollection || !await StoreTool.RemovePgAsync(directory, pg, stopping))
+        if (pg == PersistentMapStore.MetaCollection || !await StoreTool.RemovePgAsync(directory, pg, IsIncomplete, stopping))
         {
             throw new OsdStartException(ErrorCode.PgNotFound, $"pg {pg} does not exist in {directory}; {ListHint}");
         }

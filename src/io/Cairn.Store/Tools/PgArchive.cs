@@ -7,13 +7,17 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Store.Tools;
 
 /// <summary>
-/// Serializes a PG to a stream for transfer to another OSD. The stream has a 32-byte header that identifies the PG, followed by
-/// <see cref="ArchiveFrameStream"/> frames with the store transactions that recreate the PG when applied in order.
+/// Serializes a PG to a stream for transfer to another OSD. The stream has a 32-byte header that identifies the PG and its cluster,
+/// followed by <see cref="ArchiveFrameStream"/> frames with the store transactions that recreate the PG when applied in order.
 /// </summary>
 internal static class PgArchive
 {
     private const int MaxDataBytes = 4 << 20;
     private const int MaxKeys = 256;
+
+    /// <summary>The position of the start of the fsid in the header. Older releases wrote zeros there.</summary>
+    private const int FsidOffset = 24;
+
     private static ReadOnlySpan<byte> Magic => "CAIRNPG2"u8;
 
     /// <summary>
@@ -34,8 +38,8 @@ internal static class PgArchive
         var writer = new ByteWriter(header);
         writer.WriteVarInt(pg.Pool);
         writer.WriteVarUInt(pg.ShardedSeed);
-        header.GetSpan(32)[..(32 - header.WrittenCount)].Clear();
-        header.Advance(32 - header.WrittenCount);
+        header.Write(new byte[FsidOffset - header.WrittenCount]);
+        header.Write(GetFsidPrefix(store));
         await stream.WriteAsync(header.WrittenMemory, cancellationToken);
         var output = new ArchiveFrameStream(stream, header.WrittenSpan);
 
@@ -82,11 +86,17 @@ internal static class PgArchive
     /// <exception cref="MalformedDataException">
     /// The stream is not an archive, or is corrupt or truncated. The partially imported PG is removed.
     /// </exception>
-    public static async Task<PgId> ImportAsync(ObjectStore store, Stream input, CancellationToken cancellationToken)
+    public static async Task<PgId> ImportAsync(
+        ObjectStore store, Stream input, CancellationToken cancellationToken, Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null)
     {
         byte[] header = new byte[32];
         await ArchiveFrameStream.ReadExactlyAsync(input, header, cancellationToken);
         PgId pg = ReadPgId(header);
+        if (header.AsSpan(FsidOffset).ContainsAnyExcept((byte)0) && !header.AsSpan(FsidOffset).SequenceEqual(GetFsidPrefix(store)))
+        {
+            throw new MalformedDataException($"the PG export is corrupt, or is not from cluster {store.Identity.Fsid}");
+        }
+
         var frames = new ArchiveFrameStream(input, header) { HasLegacyEndFrame = header.AsSpan().StartsWith(LegacyMagic) };
         if (store.CollectionExists(pg))
         {
@@ -111,6 +121,11 @@ internal static class PgArchive
                 foreach (StoreOp op in transaction.Ops)
                 {
                     ValidateOp(pg, op);
+                    if (op is SetMeta meta)
+                    {
+                        checkMeta?.Invoke(store, pg, meta);
+                    }
+
                     (op is SetMeta or SetLog ? last : next).Add(op);
                 }
 
@@ -155,6 +170,8 @@ internal static class PgArchive
                 $"PG export is corrupt: it contains a {op.GetType().Name} operation that is not valid for pg {pg}");
         }
     }
+
+    private static ReadOnlySpan<byte> GetFsidPrefix(ObjectStore store) => store.Identity.Fsid.ToByteArray().AsSpan(..8);
 
     private static PgId ReadPgId(ReadOnlySpan<byte> header)
     {

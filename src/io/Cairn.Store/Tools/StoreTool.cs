@@ -75,15 +75,19 @@ public static class StoreTool
     }
 
     /// <summary>Imports a PG that <see cref="ExportPgAsync"/> wrote. The PG must not exist in the store.</summary>
-    public static async Task<PgId> ImportPgAsync(string directory, Stream input, CancellationToken cancellationToken)
+    /// <param name="checkMeta">Sees each entry of the PG's metadata, which is opaque to the store, and throws to refuse the PG.</param>
+    public static async Task<PgId> ImportPgAsync(
+        string directory, Stream input, CancellationToken cancellationToken, Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null)
     {
         await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
-        return await PgArchive.ImportAsync(store, input, cancellationToken);
+        return await PgArchive.ImportAsync(store, input, cancellationToken, checkMeta);
     }
 
     /// <summary>Removes a PG with all its objects, in one transaction.</summary>
+    /// <param name="isIncomplete">Selects the PGs of the same pool that are removed before it.</param>
     /// <returns>False if the store has no such PG.</returns>
-    public static async Task<bool> RemovePgAsync(string directory, PgId pg, CancellationToken cancellationToken)
+    public static async Task<bool> RemovePgAsync(
+        string directory, PgId pg, Func<IObjectCatalog, PgId, bool> isIncomplete, CancellationToken cancellationToken)
     {
         await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
         if (!store.CollectionExists(pg))
@@ -91,7 +95,12 @@ public static class StoreTool
             return false;
         }
 
-        await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveCollection()), cancellationToken);
+        PgId[] removed = [.. store.ListCollections().Where(c => c != pg && c.Pool == pg.Pool && isIncomplete(store, c)), pg];
+        foreach (PgId next in removed)
+        {
+            await store.SubmitAsync(next, new StoreTransaction().Add(new RemoveCollection()), cancellationToken);
+        }
+
         return true;
     }
 
