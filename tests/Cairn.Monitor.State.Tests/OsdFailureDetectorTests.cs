@@ -23,6 +23,15 @@ public sealed class OsdFailureDetectorTests
     }
 
     [Fact]
+    public void The_reason_says_since_when_the_OSD_has_not_replied()
+    {
+        World world = World.WithOsds(4);
+        AddReport(world, 1, 0);
+        AddReport(world, 2, 0);
+        Assert.Contains("for 7 s", Assert.Single(_judge.Evaluate(world.Map, Options, world.NowMs + 1000)).Reason, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_withdrawn_report_does_not_count()
     {
         World world = World.WithOsds(4);

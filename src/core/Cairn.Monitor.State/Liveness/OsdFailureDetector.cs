@@ -17,7 +17,7 @@ public sealed class OsdFailureDetector
     private readonly SortedDictionary<OsdId, SortedDictionary<OsdId, ReceivedReport>> _reports = [];
     private long _evaluatedAtMs = long.MinValue;
 
-    private sealed record ReceivedReport(Epoch UpFrom, Epoch ReporterUpFrom, FailureKind Kind, long AtMs, string Network);
+    private sealed record ReceivedReport(Epoch UpFrom, Epoch ReporterUpFrom, FailureKind Kind, long AtMs, long FailedForMs, string Network);
 
     /// <summary>Records a report. It is dropped unless both OSDs are still up in the incarnations that it names.</summary>
     public void Add(OsdMap map, FailureReport report, long nowMs)
@@ -40,7 +40,8 @@ public sealed class OsdFailureDetector
             _reports[report.Osd] = received = [];
         }
 
-        received[report.Reporter] = new ReceivedReport(report.UpFrom, report.ReporterUpFrom, report.Kind, nowMs, report.Network);
+        received[report.Reporter] =
+            new ReceivedReport(report.UpFrom, report.ReporterUpFrom, report.Kind, nowMs, report.FailedForMs, report.Network);
     }
 
     /// <summary>Discards all reports when this monitor stops being the leader.</summary>
@@ -119,6 +120,9 @@ public sealed class OsdFailureDetector
             : "";
         int needed = domains.Count >= options.MinDownReporters ? options.MinDownReporters : CountPossibleReporterDomains(map, options, osd);
         bool isProcessGone = received.Values.Any(static r => r.Kind == FailureKind.ConnectionRefused);
+
+        // An exit is detected at once and a hang only after the grace period, so the order of the log alone does not show which was first.
+        double silentSeconds = received.Values.Min(r => _evaluatedAtMs - r.AtMs + (double)r.FailedForMs) / 1000;
         return domains.Count < Math.Max(needed, 1) ? null : new OsdMarkDown
         {
             Osd = osd.Value,
@@ -126,7 +130,8 @@ public sealed class OsdFailureDetector
             Cause = isProcessGone ? DownCause.ProcessGone : DownCause.Unresponsive,
             Reason = isProcessGone
                 ? $"connection refused (reported by {string.Join(", ", received.Keys.Take(MaxListedReporters))})"
-                : $"no heartbeat reply{network} ({received.Count} reporter(s) from {domains.Count} {options.ReporterSubtreeType}(s))",
+                : $"no heartbeat reply for {silentSeconds:0} s{network} "
+                    + $"({received.Count} reporter(s) from {domains.Count} {options.ReporterSubtreeType}(s))",
         };
     }
 
