@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Common;
 using Cairn.Hosting.Certificates;
 
 namespace Cairn.Cluster.Tests;
@@ -7,6 +8,18 @@ namespace Cairn.Cluster.Tests;
 /// <summary>Problems that need an administrator are reported by name until they are resolved.</summary>
 public sealed class HealthTests
 {
+    [Fact]
+    public async Task Without_a_leader_no_OSD_is_omitted_from_the_versions_and_a_wait_times_out()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 1);
+        await cluster.DevAsync("kill", "mon.b", "mon.c");
+        await Hang.UntilAsync(
+            () => cluster.TryCairnAsync("versions"),
+            static run => run.Output.Split('\n').Any(static line => line.Split(' ') is ["unreachable", .., "osd.0"]));
+        await cluster.DevAsync("kill", "mon.a");
+        ErrorAssert.Printed(ErrorCode.TimedOut, (await cluster.TryCairnAsync("wait", "feature-level", "--timeout", "1s")).Error);
+    }
+
     [Fact]
     public async Task An_expiring_certificate_and_a_failed_daemon_are_reported_until_they_are_fixed()
     {

@@ -176,17 +176,17 @@ public sealed class ClusterAdmin
     /// <returns>The time waited.</returns>
     /// <exception cref="AdminException">The wait timed out. The message gives the reason.</exception>
     public Task<TimeSpan> WaitUntilCleanAsync(TimeSpan timeout, CancellationToken cancellationToken = default) => WaitAsync(
-        async () => CleanStateChecker.GetUncleanReason(
-            await _monitors.GetMapAsync(cancellationToken), await _monitors.GetPgStatsAsync(new(), cancellationToken)),
+        async token => CleanStateChecker.GetUncleanReason(
+            await _monitors.GetMapAsync(token), await _monitors.GetPgStatsAsync(new(), token)),
         timeout,
         cancellationToken);
 
     /// <summary>Waits until the cluster's health is <see cref="HealthStatus.Ok"/> and all PGs have reported their state.</summary>
     /// <inheritdoc cref="WaitUntilCleanAsync"/>
     public Task<TimeSpan> WaitUntilHealthyAsync(TimeSpan timeout, CancellationToken cancellationToken = default) => WaitAsync(
-        async () =>
+        async token =>
         {
-            StatusReply status = await _monitors.CallAsync(static (m, call) => m.StatusAsync(new(), call), cancellationToken);
+            StatusReply status = await _monitors.CallAsync(static (m, call) => m.StatusAsync(new(), call), token);
 
             // A newly elected leader does not warn about unknown PGs for a while.
             long unreported = status.PgStates.Where(static s => PgStateNames.Parse(s.State).HasFlag(PgStates.Unknown))
@@ -204,9 +204,9 @@ public sealed class ClusterAdmin
     /// </summary>
     /// <inheritdoc cref="WaitUntilCleanAsync"/>
     public Task<TimeSpan> WaitForFeatureLevelAsync(TimeSpan timeout, CancellationToken cancellationToken = default) => WaitAsync(
-        async () =>
+        async token =>
         {
-            ClusterVersions versions = await GetVersionsAsync(cancellationToken);
+            ClusterVersions versions = await GetVersionsAsync(token);
             uint supported = versions.Daemons.Where(static d => EntityName.Parse(d.Name).Type == EntityType.Monitor)
                 .Min(static d => d.FeatureLevel);
             return versions.FeatureLevel < supported ? $"the monitors use feature level {versions.FeatureLevel} of {supported}" : null;
@@ -219,7 +219,7 @@ public sealed class ClusterAdmin
     public Task<TimeSpan> WaitForOsdAsync(int osd, bool? isUp, bool? isIn, TimeSpan timeout, CancellationToken cancellationToken =
         default) =>
         WaitAsync(
-            async () => (await _monitors.GetMapAsync(cancellationToken)).GetOsd(new OsdId(osd)) is not { } state
+            async token => (await _monitors.GetMapAsync(token)).GetOsd(new OsdId(osd)) is not { } state
                 ? throw new AdminException(ErrorCode.OsdNotFound, $"osd.{osd} does not exist")
                 : (isUp ?? state.Up, isIn ?? state.In) == (state.Up, state.In) ? null
                 : $"osd.{osd} is {(state.Up ? "up" : "down")} and {(state.In ? "in" : "out")}",
@@ -227,10 +227,29 @@ public sealed class ClusterAdmin
             cancellationToken);
 
     /// <param name="getBlocker">Returns the reason to keep waiting, or null when the state is reached.</param>
-    private async Task<TimeSpan> WaitAsync(Func<Task<string?>> getBlocker, TimeSpan timeout, CancellationToken cancellationToken)
+    private async Task<TimeSpan> WaitAsync(
+        Func<CancellationToken, Task<string?>> getBlocker, TimeSpan timeout, CancellationToken cancellationToken)
     {
         long started = _monitors.Time.GetTimestamp();
-        while (await getBlocker() is { } blocker)
+
+        // A query to unreachable monitors would outlast a short timeout. The last query still gets enough time to be answered.
+        async Task<string?> QueryAsync()
+        {
+            double remaining = (timeout - _monitors.Time.GetElapsedTime(started)).TotalSeconds;
+            using CancellationTokenSource limit = new(TimeSpan.FromSeconds(Math.Clamp(remaining, 5, 86_400)), _monitors.Time);
+            using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
+            try
+            {
+                return await getBlocker(either.Token);
+            }
+            catch (Exception e) when (!cancellationToken.IsCancellationRequested
+                && (limit.IsCancellationRequested || e is AdminException { Reason: ErrorCode.MonitorUnreachable }))
+            {
+                return "the monitors are not responding";
+            }
+        }
+
+        while (await QueryAsync() is { } blocker)
         {
             if (_monitors.Time.GetElapsedTime(started) > timeout)
             {

@@ -29,6 +29,12 @@ internal sealed class VersionRpcHandler(MonitorMembership members, LeaderGateway
         reply.Daemons.AddRange((osds?.Osds ?? []).Select(static o =>
             CreateDaemonEntry(
                 $"osd.{o.Osd_}", o.Stat?.Version ?? "", o.Stat is null ? 0 : Math.Max(o.Stat.FeatureLevel, FeatureLevel.Unannounced))));
+        if (osds is null)
+        {
+            // Omitting the OSDs would make an upgrade look complete.
+            reply.Daemons.AddRange((state.Map?.Osds ?? []).Index().Where(static o => o.Item is { Destroyed: false })
+                .Select(static o => CreateDaemonEntry($"osd.{o.Index}", "", 0)));
+        }
 
         uint newest = reply.Daemons.Max(static d => d.FeatureLevel);
         string[] behind =
