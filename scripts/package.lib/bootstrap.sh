@@ -132,7 +132,7 @@ stop_for_removal() {
     ! systemctl is-active --quiet cairn-nbd ||
         fail "cannot remove Cairn: cairn-nbd is running; stop the virtual machines that use volumes, and run 'systemctl stop cairn-nbd'"
     [ -z "$(systemctl list-units --plain --no-legend --state=running 'cairn-mon@*' 'cairn-osd@*')" ] ||
-        fail "cannot remove Cairn: monitors or OSDs are running; run 'cairn host maintenance enter $(hostname -s)' to check that the" \
-            "cluster can do without them, and then 'systemctl stop cairn.target'"
+        fail "cannot remove Cairn: monitors or OSDs are running; run 'cairn host maintenance enter $(hostname -s)' as an" \
+            "administrator to check that the cluster can do without them, and then 'systemctl stop cairn.target' on this host"
     systemctl stop 'cairn-*.service' 'cairn-*.socket'
 }
