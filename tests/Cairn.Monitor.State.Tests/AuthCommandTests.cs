@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -40,6 +41,27 @@ public sealed class AuthCommandTests
         Assert.Equal(CommandStatus.Invalid, result.Status);
         ResultAssert.Is(code, result, mentions);
         Assert.Empty(_world.Map.Auth);
+    }
+
+    [Fact]
+    public void Grants_are_added_to_all_hosts_or_to_none()
+    {
+        World world = World.WithOsds(1, featureLevel: FeatureGates.Latest);
+        CommandStatus Grant(bool add, string pool, params string[] hosts) =>
+            world.Command(new Command { HostGrant = new() { Hosts = { hosts }, Pools = { pool }, Add = add } }).Status;
+        world.Command(CreateAddCommand("client.backup", "allow r", "allow r"));
+        Assert.Equal(CommandStatus.Ok, Grant(add: true, "p", "a"));
+        Assert.Equal(CommandStatus.Ok, Grant(add: false, "q", "a"));
+        Assert.Equal(CommandStatus.Ok, Grant(add: true, "p", "a", "b"));
+        Assert.Equal("profile osd-host, profile volumes pool=p, profile volumes pool=q", world.Map.Auth["client.a"].Mon);
+        Assert.Equal("profile volumes pool=p", world.Map.Auth["client.b"].Osd);
+
+        Epoch before = world.Map.Epoch;
+        Assert.Equal(CommandStatus.Exists, Grant(add: true, "r", "a", "c", "backup"));
+        Assert.Equal(CommandStatus.Invalid, Grant(add: true, "r", "a", "c", "d/"));
+        Assert.Equal(CommandStatus.NotFound, Grant(add: false, "r", "a", "c"));
+        Assert.Equal(CommandStatus.Invalid, Grant(add: true, "*", "a"));
+        Assert.Equal(before, world.Map.Epoch);
     }
 
     [Fact]

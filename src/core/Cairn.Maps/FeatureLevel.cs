@@ -34,6 +34,9 @@ public static class FeatureLevel
     /// <summary>Pools can be erasure-coded.</summary>
     public const uint ErasureCoding = 12;
 
+    /// <summary>The monitors add grants to the clients of several hosts in one step.</summary>
+    public const uint HostGrants = 13;
+
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = ErasureCoding;
+    public const uint Latest = HostGrants;
 }

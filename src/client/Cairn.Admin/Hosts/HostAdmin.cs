@@ -20,8 +20,8 @@ public sealed class HostAdmin
 
     /// <summary>Prepares new or reinstalled hosts, and returns a single-use token for `cairn-bootstrap --join` on each.</summary>
     /// <remarks>
-    /// A host gets the client "client.HOST", which can create OSDs. It is therefore trusted with all data. If any host's token is refused,
-    /// no host is added.
+    /// A host gets the client "client.HOST", which can create OSDs. It is therefore trusted with all data. If any host is refused, none is
+    /// added.
     /// </remarks>
     /// <param name="hosts">The short host names.</param>
     public Task<IReadOnlyList<HostToken>> AddAsync(
@@ -30,7 +30,7 @@ public sealed class HostAdmin
 
     /// <summary>Allows a host that has been added to attach and serve the volumes of a pool.</summary>
     public Task<CommandOutcome> GrantPoolAsync(string host, string pool, CancellationToken cancellationToken = default) =>
-        HostEnrollment.GrantAsync(_monitors, host, [pool], [], cancellationToken);
+        _monitors.ApplyAsync(new() { HostGrant = new() { Hosts = { host }, Pools = { pool } } }, cancellationToken);
 
     /// <summary>Lists the hosts by name.</summary>
     public async Task<IReadOnlyList<HostInfo>> ListAsync(CancellationToken cancellationToken = default)

@@ -5,7 +5,6 @@ using Cairn.Client;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Maps;
-using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
 
@@ -37,7 +36,6 @@ internal static class HostEnrollment
             // All tokens come first, because any of them can be refused, and they are useless to everyone until they are returned.
             foreach ((string host, EntityName client) in hosts.Zip(clients))
             {
-                ThrowIfClientHasOtherUse(map, client);
                 List<EntityName> daemons = await ListDaemonsAsync(monitors, map, host, options, cancellationToken);
                 Token token = await CreateAsync(client, options.Confirm, parent: null);
                 created.Add((host, token, daemons));
@@ -48,10 +46,9 @@ internal static class HostEnrollment
                 }
             }
 
-            foreach ((string host, Token token, _) in created)
-            {
-                token.Epoch = (await GrantAsync(monitors, host, options.Pools, ["profile osd-host"], cancellationToken)).Epoch;
-            }
+            HostGrant grant = new() { Hosts = { hosts }, Pools = { options.Pools }, Add = true };
+            uint epoch = (await monitors.ExecuteCommandAsync(new() { HostGrant = grant }, cancellationToken)).Epoch;
+            created.ForEach(c => c.Token.Epoch = epoch);
         }
         catch (AdminException e) when (e.Status is not (CairnStatus.Unreachable or CairnStatus.TimedOut or CairnStatus.OutcomeUnknown))
         {
@@ -64,27 +61,6 @@ internal static class HostEnrollment
         }
 
         return [.. created.Select(static c => new HostToken(c.Host, JoinTokens.Format(c.Token), [.. c.Daemons.Select(d => $"{d}")]))];
-    }
-
-    /// <summary>Adds grants to the host's client, which is created if necessary. Its other grants are kept.</summary>
-    public static async Task<CommandOutcome> GrantAsync(
-        MonitorConnection monitors, string host, IEnumerable<string> pools, string[] monGrants, CancellationToken cancellationToken)
-    {
-        static string Append(string caps, IEnumerable<string> grants) =>
-            string.Join(", ", caps.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Union(grants));
-
-        string entity = $"{GetClient(host)}";
-        string[] volumes = [.. pools.Select(static pool => pool.AsSpan().ContainsAny(",; \t")
-            ? throw new AdminException(ErrorCode.InvalidName, $"invalid pool name '{pool}': specify each pool separately")
-            : $"profile volumes pool={pool}")];
-        OsdMap map = await monitors.GetMapAsync(cancellationToken);
-        ClientCaps old = ClientCaps.Get(map, entity);
-        Capabilities caps = new() { Mon = Append(old.Mon, [.. monGrants, .. volumes]), Osd = Append(old.Osd, volumes) };
-        return await monitors.ApplyAsync(
-            map.Auth.ContainsKey(entity) || monGrants.Length == 0
-                ? new() { AuthCaps = new() { Entity = entity, Caps = caps } }
-                : new() { AuthAdd = new() { Entity = entity, Caps = caps } },
-            cancellationToken);
     }
 
     /// <summary>Lists the daemons on the host that need new keys.</summary>
@@ -115,21 +91,6 @@ internal static class HostEnrollment
         }
 
         return daemons;
-    }
-
-    /// <summary>The token would give the host this client's capabilities, and revoke its keys.</summary>
-    private static void ThrowIfClientHasOtherUse(OsdMap map, EntityName client)
-    {
-        ClientCaps caps = ClientCaps.Get(map, $"{client}");
-        if (!MonCaps.Parse(caps.Mon).Has(Role.OsdHost)
-            && $"{caps.Mon},{caps.Osd}".Split([',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
-                .Any(static grant => !grant.StartsWith("profile volumes ", StringComparison.Ordinal)))
-        {
-            throw new AdminException(
-                ErrorCode.AlreadyExists,
-                $"{client} already exists, and is not a host's client (see 'cairn auth get {client}'); "
-                + "if it is meant to be, add the mon capability 'profile osd-host' to it first");
-        }
     }
 
     /// <summary>In clusters from earlier releases, monitors are not named after their hosts.</summary>

@@ -75,6 +75,9 @@ public static class FeatureGates
     /// <summary>Erasure-coded pools can be created, after which an OSD whose release does not know them can no longer come up.</summary>
     public const uint ErasureCoding = FeatureLevel.ErasureCoding;
 
+    /// <summary>One command adds grants to the clients of several hosts. OSDs do not need to support this level.</summary>
+    public const uint HostGrants = FeatureLevel.HostGrants;
+
     /// <summary>The highest feature level that this release can apply.</summary>
     public const uint Latest = FeatureLevel.Latest;
 
@@ -90,6 +93,7 @@ public static class FeatureGates
         Administration => "draining, replacing and removing OSDs, roles, CA rotation",
         Publications => "volumes for Kubernetes",
         ErasureCoding => "erasure-coded pools",
+        HostGrants => "adding hosts",
         _ => $"the features of level {level}",
     };
 

@@ -33,9 +33,7 @@ internal static partial class AuthHandler
                 : ChangeResult.Exists($"{command.Entity} already exists with different capabilities; use 'cairn auth caps' to change them");
         }
 
-        return draft.Map.Auth.Count >= MaxClients ? ChangeResult.Refused(
-            ErrorCode.LimitExceeded, $"cannot add another client: the limit of {MaxClients} clients has been reached")
-            : StoreCaps(draft, command.Entity, requested, "added");
+        return CheckCount(draft.Map.Auth.Count + 1) ?? StoreCaps(draft, command.Entity, requested, "added");
     }
 
     public static ChangeResult SetCaps(Draft draft, AuthCaps command)
@@ -45,6 +43,60 @@ internal static partial class AuthHandler
             ?? (draft.Map.Auth.ContainsKey(command.Entity) || command.Entity == ClientCaps.Administrator
                 ? StoreCaps(draft, command.Entity, requested, "updated the capabilities of")
                 : ChangeResult.NotFound(ErrorCode.ClientNotFound, $"{command.Entity} does not exist; create it with 'cairn auth add'"));
+    }
+
+    public static ChangeResult GrantHosts(Draft draft, HostGrant command)
+    {
+        if (draft.FeatureLevel < FeatureGates.HostGrants)
+        {
+            return ChangeResult.Invalid(
+                ErrorCode.UpgradeRequired, "a monitor is running an older release; finish the upgrade first (see 'cairn versions')");
+        }
+
+        if (command.Pools.FirstOrDefault(pool => !PoolCreateHandler.IsValidName(pool, draft.FeatureLevel)) is { } invalid)
+        {
+            return ChangeResult.Invalid(ErrorCode.InvalidName, $"invalid pool name '{invalid}'; specify each pool separately");
+        }
+
+        static string[] Split(string caps) =>
+            caps.Split([',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        static string Append(string caps, string[] grants) => string.Join(", ", Split(caps).Union(grants));
+        string[] volumes = [.. command.Pools.Select(static pool => $"profile volumes pool={pool}")];
+        string[] entities = [.. command.Hosts.Select(static host => $"client.{host}")];
+        var auth = draft.Map.Auth;
+        foreach (string entity in entities)
+        {
+            ClientCaps old = ClientCaps.Get(draft.Map, entity);
+            if (!command.Add && !auth.ContainsKey(entity))
+            {
+                return ChangeResult.NotFound(ErrorCode.ClientNotFound, $"{entity} does not exist; add its host with 'cairn host add'");
+            }
+
+            // The host's token would give it this client's capabilities, and revoke its keys.
+            if (command.Add && !MonCaps.Parse(old.Mon).Has(Role.OsdHost)
+                && Split($"{old.Mon},{old.Osd}").Any(static grant => !grant.StartsWith("profile volumes ", StringComparison.Ordinal)))
+            {
+                return ChangeResult.Exists(
+                    $"{entity} already exists, and is not a host's client (see 'cairn auth get {entity}'); "
+                    + "if it is meant to be, add the mon capability 'profile osd-host' to it first");
+            }
+
+            ClientCaps caps = new(Append(old.Mon, command.Add ? ["profile osd-host", .. volumes] : volumes), Append(old.Osd, volumes));
+            if (Validate(draft, entity, caps) is { } refusal)
+            {
+                return refusal;
+            }
+
+            auth = auth.SetItem(entity, caps);
+        }
+
+        if (CheckCount(auth.Count) is { } full)
+        {
+            return full;
+        }
+
+        draft.Map = draft.Map with { Auth = auth };
+        return ChangeResult.Ok($"updated the capabilities of {CatalogView.FormatList(entities, entities.Length)}");
     }
 
     public static ChangeResult Remove(Draft draft, AuthRemove command)
@@ -135,6 +187,10 @@ internal static partial class AuthHandler
                 ErrorCode.Refused, $"{entity} must keep mon 'allow *', which it needs to manage other clients' capabilities")
             : null;
     }
+
+    private static ChangeResult? CheckCount(int clients) => clients > MaxClients
+        ? ChangeResult.Refused(ErrorCode.LimitExceeded, $"cannot add another client: the limit of {MaxClients} clients has been reached")
+        : null;
 
     private static ChangeResult StoreCaps(Draft draft, string entity, ClientCaps caps, string verb)
     {

@@ -52,6 +52,7 @@ internal static class CommandDispatcher
         Command.ActionOneofCase.ConfigRemove => ConfigHandler.Remove(draft, command.ConfigRemove),
         Command.ActionOneofCase.AuthAdd => AuthHandler.Add(draft, command.AuthAdd),
         Command.ActionOneofCase.AuthCaps => AuthHandler.SetCaps(draft, command.AuthCaps),
+        Command.ActionOneofCase.HostGrant => AuthHandler.GrantHosts(draft, command.HostGrant),
         Command.ActionOneofCase.AuthRemove => AuthHandler.Remove(draft, command.AuthRemove),
         Command.ActionOneofCase.AuthRevoke => KeyRevocationHandler.Revoke(draft, command.AuthRevoke),
         Command.ActionOneofCase.AuthRevokeOne => CertificateHandler.RevokeOne(draft, command.AuthRevokeOne),

@@ -59,7 +59,7 @@ public static class CommandPolicy
         Action.AuthCreateToken => (Access.All, Role.OsdHost | Role.VolumeHostIssuer),
         Action.AuthAdd => (Access.All, Role.VolumeHostIssuer),
         Action.AuthCaps or Action.AuthRemove or Action.AuthRevoke or Action.AuthRevokeOne or Action.AuthIssue
-            or Action.AuthSetTrustedCas or Action.AuthRedeemToken or Action.AuthRenew => (Access.All, Role.None),
+            or Action.AuthSetTrustedCas or Action.AuthRedeemToken or Action.AuthRenew or Action.HostGrant => (Access.All, Role.None),
         _ => null,
     };
 

@@ -142,7 +142,7 @@ internal static class ClusterLogRecorder
 
     /// <summary>Returns the maximum length of a command line. Every valid grant fits, so that no part of it can be hidden.</summary>
     internal static int GetMaxLength(Command command) =>
-        MaxTextLength + (command is { AuthAdd: not null } or { AuthCaps: not null } ? 2 * Commands.AuthHandler.MaxCapsLength : 0);
+        MaxTextLength + (command is not { AuthAdd: null, AuthCaps: null, HostGrant: null } ? 2 * Commands.AuthHandler.MaxCapsLength : 0);
 
     /// <summary>Truncates a string to the maximum length of a record field.</summary>
     // Never split a surrogate pair, because half of one has no UTF-8 encoding.

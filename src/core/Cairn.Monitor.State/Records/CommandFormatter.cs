@@ -86,6 +86,9 @@ public static partial class CommandFormatter
         Action.ConfigRemove => $"config rm {command.ConfigRemove.Section} {command.ConfigRemove.Name}",
         Action.AuthAdd => $"auth add {command.AuthAdd.Entity}{FormatCaps(command.AuthAdd.Caps)}",
         Action.AuthCaps => $"auth caps {command.AuthCaps.Entity}{FormatCaps(command.AuthCaps.Caps)}",
+        Action.HostGrant when command.HostGrant is var grant => grant.Add
+            ? $"host add {string.Concat(grant.Pools.Select(static pool => $"--pool {pool} "))}{string.Join(' ', grant.Hosts)}"
+            : $"host grant {string.Join(' ', grant.Hosts.Concat(grant.Pools))}",
         Action.AuthRemove => $"auth rm {command.AuthRemove.Entity}{FormatConfirmFlag(command.AuthRemove.Confirm)}",
         Action.AuthIssue when command.AuthIssue is var issue => FormatIssue(issue.Certificate?.Entity, issue.KeepExisting, issue.Confirm),
         Action.AuthCreateToken when command.AuthCreateToken is { IsIssue: true, Token: { } token } issue =>
