@@ -59,6 +59,35 @@ public sealed class DeltaRecoveryTests
         AssertEqualCopies(cluster);
     }
 
+    /// <summary>Otherwise each clone would take as much space on the receiver as the whole omap.</summary>
+    [Theory]
+    [InlineData(2, PgProtocol.OmapDelta)]
+    [InlineData(0, PgProtocol.OmapDelta)]
+    [InlineData(2, PgProtocol.ClonesFirst)]
+    public void A_clone_is_sent_as_the_difference_to_the_previous_one_if_the_log_lacks_the_omap_keys(int downOsd, uint protocol)
+    {
+        const int Clones = 5, Changed = 100;
+        TestCluster cluster = CreateClusterWithOmapChanges(downOsd, writes: 0);
+        cluster.ProtocolVersion = protocol;
+        List<ulong> states = [ObjectId.Head];
+        for (int i = 0; i < Clones; i++)
+        {
+            states.Add(cluster.CreateSnapshot());
+            byte[] value = [(byte)(i + 1)];
+            OmapSetOp added = new([.. Enumerable.Range(0, Changed).Select(k => KeyValuePair.Create(
+                $"k{(Changed * i) + k}{new string('x', 100)}", (ReadOnlyMemory<byte>)value))]);
+            OmapRemoveKeysOp removed = new([.. Enumerable.Range(0, Changed).Select(k => $"k{999 - (Changed * i) - k}")]);
+            Assert.Equal(OpStatus.Ok, cluster.Execute("a", added, removed, new OmapSetOp([new("k7", value)])).Status);
+        }
+
+        long sent = RestartAndRecover(cluster, downOsd, static p => (p.Omap?.Count ?? 0) + (p.RemovedOmapKeys?.Count ?? 0));
+        Assert.True(protocol == PgProtocol.OmapDelta ? sent == Clones * ((2 * Changed) + 1) : sent >= Clones * OmapKeys, $"{sent} keys");
+        Assert.All(states, state => Assert.Single(cluster.Osds.Select(o => string.Join(
+            ' ',
+            o.Store.GetOmapRange(cluster.Pg, cluster.GetObjectId("a").AtSnapshot(state), null, int.MaxValue)
+                .Select(static e => $"{e.Key}={e.Value[0]}"))).Distinct()));
+    }
+
     [Fact]
     public void An_omap_that_was_cleared_is_pushed_in_full()
     {

@@ -89,6 +89,9 @@ internal static class ClonePushBuilder
         ulong snapshotId = GetSnapshotId(at);
         (ObjectId Id, ObjectStat Stat)? older = at > 0 ? states[at - 1] : null;
         ObjectChanges changes = GetChanges(pg, id, state, older, basis with { Version = since });
+
+        // The receiver has the previous clone, unless it started with a later version. No clone is trimmed during the transfer.
+        ObjectId? omapBasis = older?.Stat.Version >= since && basis.ProtocolVersion >= PgProtocol.OmapDelta ? older.Value.Id : null;
         (DataRange[] parts, ulong end) = from.DataDone
             ? ([], from.DataOffset)
             : GetNextChunkRanges(pg, changes, state.Stat.Size, from.DataOffset);
@@ -101,7 +104,8 @@ internal static class ClonePushBuilder
             bool isDataDone = end == state.Stat.Size;
             var xattrs = isFirst && changes.HasXattrs ? pg.Catalog.GetXattrs(pg.Id, state.Id) : null;
             TransferCursor reached = new(end, isDataDone, from.OmapAfter) { Snapshot = snapshotId, OmapKeysDone = from.OmapKeysDone };
-            OmapBatch? omap = isDataDone && changes.HasOmap ? OmapBatch.Read(pg, state.Id, changes.OmapKeys, xattrs, reached) : null;
+            OmapBatch? omap =
+                isDataDone && changes.HasOmap ? OmapBatch.Read(pg, state.Id, changes.OmapKeys, xattrs, reached, omapBasis) : null;
             TransferCursor? next = !isDataDone ? reached
                 : omap?.Next ?? (at + 1 < states.Length ? TransferCursor.Start with { Snapshot = GetSnapshotId(at + 1) } : null);
             return new Push(
