@@ -53,6 +53,16 @@ public sealed class EntityIdentityTests : IDisposable
     }
 
     [Fact]
+    public void A_certificate_that_was_renewed_while_the_clock_was_ahead_is_valid_now()
+    {
+        using EntityIdentity osd = _cluster.IssueIdentity(EntityName.Osd(7));
+        using ClusterCa ca = ClusterCa.Open(_cluster.Directory);
+        using X509Certificate2 renewed = ca.Reissue(osd.Certificate, new OneYearAheadClock());
+        Assert.True(osd.TryVerify(renewed, out _, out string error), error);
+        Assert.True(renewed.NotAfter > osd.Certificate.NotAfter);
+    }
+
+    [Fact]
     public void Both_CA_keys_are_readable_if_the_key_file_had_no_final_newline()
     {
         string path = Path.Combine(_cluster.Directory, "ca.key");

@@ -137,9 +137,13 @@ public sealed class ClusterCa : IDisposable
         return Sign(holder.ToSubject(), key, names.Build(), EntityLifetime, time);
     }
 
-    /// <summary>Issues a certificate with the same content as this one, valid from now on.</summary>
-    public X509Certificate2 Reissue(X509Certificate2 old, TimeProvider time) =>
-        Sign(old.SubjectName, old.PublicKey, old.Extensions[AlternativeNamesOid], EntityLifetime, time);
+    /// <summary>Issues a certificate with the same content as this one, and a later end of validity.</summary>
+    /// <remarks>
+    /// Its validity starts no later than it must. A clock that is years ahead makes renewals due, and they must work once it is corrected.
+    /// </remarks>
+    public X509Certificate2 Reissue(X509Certificate2 old, TimeProvider time) => Sign(
+        old.SubjectName, old.PublicKey, old.Extensions[AlternativeNamesOid], EntityLifetime, time,
+        latestStart: old.NotBefore > Certificate.NotBefore ? old.NotBefore : Certificate.NotBefore);
 
     /// <summary>Describes, for the monitors' list, the certificate that this CA would now issue for a key.</summary>
     public CertificateRecord Describe(Credential holder, TimeProvider time) => new()
@@ -170,7 +174,9 @@ public sealed class ClusterCa : IDisposable
 
     public void Dispose() => Certificate.Dispose();
 
-    private X509Certificate2 Sign(X500DistinguishedName subject, PublicKey key, X509Extension? names, TimeSpan lifetime, TimeProvider time)
+    private X509Certificate2 Sign(
+        X500DistinguishedName subject, PublicKey key, X509Extension? names, TimeSpan lifetime, TimeProvider time,
+        DateTimeOffset? latestStart = null)
     {
         CertificateRequest request = new(subject, key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, true));
@@ -195,7 +201,7 @@ public sealed class ClusterCa : IDisposable
         return request.Create(
             Certificate.SubjectName,
             X509SignatureGenerator.CreateForECDsa(own),
-            now - ClockSkew,
+            latestStart < now - ClockSkew ? latestStart.Value : now - ClockSkew,
             end < Certificate.NotAfter ? end : Certificate.NotAfter,
             RandomNumberGenerator.GetBytes(16));
     }
