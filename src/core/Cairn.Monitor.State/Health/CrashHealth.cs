@@ -27,7 +27,7 @@ internal static class CrashHealth
     {
         string at = Timestamp.FormatUtc(report.UnixMs);
         string count = report.CrashCount > 1 ? $" ({report.CrashCount} times)" : "";
-        return $"{report.Daemon} crashed at {at}{count}: {report.Reason}. Run 'cairn crash info {report.Id}' for details, "
+        return $"{report.Daemon} crashed{count}, detected at {at}: {report.Reason}. Run 'cairn crash info {report.Id}' for details, "
             + $"and 'cairn crash archive {report.Id}' to clear this warning";
     }
 }
