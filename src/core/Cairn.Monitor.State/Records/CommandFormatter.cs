@@ -86,9 +86,7 @@ public static partial class CommandFormatter
         Action.ConfigRemove => $"config rm {command.ConfigRemove.Section} {command.ConfigRemove.Name}",
         Action.AuthAdd => $"auth add {command.AuthAdd.Entity}{FormatCaps(command.AuthAdd.Caps)}",
         Action.AuthCaps => $"auth caps {command.AuthCaps.Entity}{FormatCaps(command.AuthCaps.Caps)}",
-        Action.HostGrant when command.HostGrant is var grant => grant.Add
-            ? $"host add {string.Concat(grant.Pools.Select(static pool => $"--pool {pool} "))}{string.Join(' ', grant.Hosts)}"
-            : $"host grant {string.Join(' ', grant.Hosts.Concat(grant.Pools))}",
+        Action.HostGrant => FormatHostGrant(command.HostGrant),
         Action.AuthRemove => $"auth rm {command.AuthRemove.Entity}{FormatConfirmFlag(command.AuthRemove.Confirm)}",
         Action.AuthIssue when command.AuthIssue is var issue => FormatIssue(issue.Certificate?.Entity, issue.KeepExisting, issue.Confirm),
         Action.AuthCreateToken when command.AuthCreateToken is { IsIssue: true, Token: { } token } issue =>
@@ -106,6 +104,11 @@ public static partial class CommandFormatter
         Action.MonRemove => $"mon rm {command.MonRemove.Name}",
         _ => FormatNamespaceCommand(command, map) ?? CrushCommandFormatter.Format(command) ?? $"{command.ActionCase}",
     };
+
+    // The pools come first, because a long list of hosts is truncated.
+    private static string FormatHostGrant(HostGrant grant) => grant.Add
+        ? $"host add {string.Concat(grant.Pools.Select(static pool => $"--pool {pool} "))}{string.Join(' ', grant.Hosts)}"
+        : $"host grant {string.Join(' ', grant.Hosts.Concat(grant.Pools))}";
 
     /// <returns>The formatted command, or null if it is not a namespace command.</returns>
     private static string? FormatNamespaceCommand(Command command, OsdMap? map) => command.ActionCase switch

@@ -90,23 +90,25 @@ internal static class StoreCommands
                 command.Options.Add(option);
             }
 
-            command.SetAction((parsed, stopping) => guard(async () =>
-            {
-                try
-                {
-                    return await run(parsed, stopping);
-                }
-                catch (OperationCanceledException)
-                {
-                    // A signal is a success only for the daemon.
-                    throw new OsdStartException(ErrorCode.Interrupted, $"'store {command.Name}' was interrupted before it completed");
-                }
-                catch (MalformedDataException e)
-                {
-                    throw new OsdStartException(ErrorCode.FileCorrupt, e.Message);
-                }
-            }));
+            command.SetAction((parsed, stopping) => guard(() => TranslateErrorsAsync(command, () => run(parsed, stopping))));
             store.Subcommands.Add(command);
+        }
+    }
+
+    private static async Task<int> TranslateErrorsAsync(Command command, Func<Task<int>> run)
+    {
+        try
+        {
+            return await run();
+        }
+        catch (OperationCanceledException)
+        {
+            // A signal is a success only for the daemon.
+            throw new OsdStartException(ErrorCode.Interrupted, $"'store {command.Name}' was interrupted before it completed");
+        }
+        catch (MalformedDataException e)
+        {
+            throw new OsdStartException(ErrorCode.FileCorrupt, e.Message);
         }
     }
 
