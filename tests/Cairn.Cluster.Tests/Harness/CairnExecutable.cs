@@ -51,7 +51,10 @@ public static class CairnExecutable
         catch (OperationCanceledException)
         {
             process.Kill(entireProcessTree: true);
-            Assert.Fail($"{executable} {string.Join(' ', arguments)} did not end within {limit}");
+            await Task.WhenAny(error, Task.Delay(TimeSpan.FromSeconds(10))); // A daemon that it started may keep the pipe open.
+            Assert.Fail(
+                $"timed out after {limit}: {executable} {string.Join(' ', arguments)}\n"
+                + string.Join('\n', (error.IsCompleted ? await error : "").TrimEnd().Split('\n').TakeLast(5)));
         }
 
         return new ProcessResult(process.ExitCode, await output, await error);
