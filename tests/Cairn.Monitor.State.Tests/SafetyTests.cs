@@ -121,6 +121,30 @@ public sealed class SafetyTests
     }
 
     [Fact]
+    public void A_stopped_OSD_cannot_discard_writes_while_objects_are_unfound()
+    {
+        World world = World.WithOsds(3);
+        world.CreatePool("p");
+        world.MarkDown(0);
+        ReportAll(world, "active+undersized+degraded", unfound: 1);
+        Assert.False(CanDiscard(world, 0));
+        ReportAll(world, "active+undersized+degraded", sequence: 2);
+        Assert.True(CanDiscard(world, 0));
+    }
+
+    [Fact]
+    public void A_stopped_OSD_cannot_discard_writes_while_a_PG_is_stale()
+    {
+        World world = World.WithOsds(3);
+        world.CreatePool("p");
+        world.MarkDown(0);
+        ReportAll(world, "active+undersized+degraded");
+        Assert.True(CanDiscard(world, 0));
+        world.NowMs += 60_001;
+        Assert.False(CanDiscard(world, 0));
+    }
+
+    [Fact]
     public void A_stopped_OSD_cannot_discard_writes_until_the_children_of_a_split_are_active()
     {
         World world = World.WithOsds(3);
@@ -158,7 +182,7 @@ public sealed class SafetyTests
     private PgView[] GetViews(World world) =>
         [.. _stats.GetPgViews(ClusterMapping.Compute(world.Map, previous: null), world.NowMs, staleAfterMs: 60_000)];
 
-    private void ReportAll(World world, string state = "active+clean", ulong sequence = 1, int[]? complete = null)
+    private void ReportAll(World world, string state = "active+clean", ulong sequence = 1, int[]? complete = null, uint unfound = 0)
     {
         foreach (PgView view in GetViews(world))
         {
@@ -166,6 +190,7 @@ public sealed class SafetyTests
             stat.State = state;
             stat.ReportedEpoch = world.Map.Epoch.Value;
             stat.ReportedSequence = sequence;
+            stat.ObjectsUnfound = unfound;
             stat.CompleteReplicas.Clear();
             stat.CompleteReplicas.AddRange(complete ?? [.. view.Mapping.Acting.Select(o => o.Value)]);
             int primary = view.Mapping.ActingPrimary.Value;
