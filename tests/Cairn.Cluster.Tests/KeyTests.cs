@@ -54,6 +54,8 @@ public sealed class KeyTests
         ErrorAssert.Printed(ErrorCode.ConfirmationRequired, refused.Error);
         Assert.Contains("vms/db", refused.Error, StringComparison.Ordinal);
         Assert.DoesNotContain("secret", await cluster.CairnAsync("auth", "get", "client.other"), StringComparison.Ordinal);
+        ProcessResult invalid = await cluster.TryCairnAsync("host", "grant", "admin", "vms");
+        Assert.Contains("invalid host name", invalid.Error, StringComparison.Ordinal);
         Assert.NotEqual(0, (await cluster.TryCairnAsync("host", "add", "third", "--ttl", "9999d")).ExitCode);
         Assert.NotEqual(0, (await cluster.TryCairnAsync("host", "add", "third", "--monitor", "--pool", "a,b")).ExitCode);
         Assert.DoesNotContain("third", await cluster.CairnAsync("auth", "ls", "-f", "json"), StringComparison.Ordinal);

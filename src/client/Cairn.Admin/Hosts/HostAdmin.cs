@@ -30,7 +30,8 @@ public sealed class HostAdmin
 
     /// <summary>Allows a host that has been added to attach and serve the volumes of a pool.</summary>
     public Task<CommandOutcome> GrantPoolAsync(string host, string pool, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { HostGrant = new() { Hosts = { host }, Pools = { pool } } }, cancellationToken);
+        _monitors.ApplyAsync(
+            new() { HostGrant = new() { Hosts = { HostEnrollment.GetClient(host).Id }, Pools = { pool } } }, cancellationToken);
 
     /// <summary>Lists the hosts by name.</summary>
     public async Task<IReadOnlyList<HostInfo>> ListAsync(CancellationToken cancellationToken = default)

@@ -109,7 +109,7 @@ internal static class HostEnrollment
         }
     }
 
-    private static EntityName GetClient(string host) =>
+    public static EntityName GetClient(string host) =>
         host is { Length: > 0 and <= MaxNameLength } and not "admin"
         && host.All(static c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c == '-')
             ? EntityName.Client(host)
