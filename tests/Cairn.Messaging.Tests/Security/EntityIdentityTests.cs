@@ -63,6 +63,26 @@ public sealed class EntityIdentityTests : IDisposable
     }
 
     [Fact]
+    public void A_CA_that_was_created_while_the_clock_was_ahead_is_valid_now()
+    {
+        using EntityIdentity osd = _cluster.IssueIdentity(EntityName.Osd(7));
+        using ClusterCa next = ClusterCa.CreateSuccessor(_cluster.Directory, Guid.NewGuid(), 1, new OneYearAheadClock());
+        osd.Update(null, new TrustedCas(2, [next.Certificate, osd.TrustedCas.Current]));
+        using X509Certificate2 renewed = next.Reissue(osd.Certificate, new OneYearAheadClock());
+        Assert.True(osd.TryVerify(renewed, out _, out string error), error);
+    }
+
+    [Fact]
+    public void A_CA_that_was_renewed_while_the_clock_was_ahead_is_valid_now()
+    {
+        using ClusterCa ca = ClusterCa.Open(_cluster.Directory);
+        ca.Renew(_cluster.Directory, new OneYearAheadClock());
+        X509Certificate2 renewed = TrustedCas.Read(_cluster.Directory).Current;
+        Assert.Equal(ca.Certificate.NotBefore, renewed.NotBefore);
+        Assert.True(renewed.NotAfter > ca.Certificate.NotAfter);
+    }
+
+    [Fact]
     public void Both_CA_keys_are_readable_if_the_key_file_had_no_final_newline()
     {
         string path = Path.Combine(_cluster.Directory, "ca.key");

@@ -32,7 +32,7 @@ public sealed class ClusterCa : IDisposable
     public static ClusterCa Create(string tlsDirectory, Guid fsid, TimeProvider time)
     {
         Directory.CreateDirectory(tlsDirectory);
-        ClusterCa ca = Generate(tlsDirectory, FileMode.CreateNew, $"cairn cluster {fsid}", time);
+        ClusterCa ca = Generate(tlsDirectory, FileMode.CreateNew, $"cairn cluster {fsid}", predecessor: null, time);
         string pem = new TrustedCas(0, [ca.Certificate]).ToPem();
         PemFile.Write(Path.Combine(tlsDirectory, TrustedCas.FileName), FileMode.CreateNew, pem, isSecret: false);
         return ca;
@@ -42,7 +42,7 @@ public sealed class ClusterCa : IDisposable
     /// <remarks>Its key is appended to ca.key, so that the file keeps its owner and mode.</remarks>
     /// <param name="number">A number that distinguishes its name from those of the cluster's earlier CAs.</param>
     public static ClusterCa CreateSuccessor(string tlsDirectory, Guid fsid, uint number, TimeProvider time) =>
-        Generate(tlsDirectory, FileMode.Append, $"cairn cluster {fsid} {number}", time);
+        Generate(tlsDirectory, FileMode.Append, $"cairn cluster {fsid} {number}", TrustedCas.Read(tlsDirectory).Current, time);
 
     /// <summary>Opens the issuing CA listed in ca.crt.</summary>
     /// <exception cref="IdentityException">The directory does not contain a matching ca.crt and ca.key.</exception>
@@ -84,7 +84,7 @@ public sealed class ClusterCa : IDisposable
     public void Renew(string tlsDirectory, TimeProvider time)
     {
         using ECDsa key = Certificate.GetECDsaPrivateKey()!;
-        using X509Certificate2 renewed = CreateSelfSigned(Certificate.SubjectName, key, time);
+        using X509Certificate2 renewed = CreateSelfSigned(Certificate.SubjectName, key, Certificate, time);
         TrustedCas known = TrustedCas.Read(tlsDirectory);
         known = known with { All = [.. known.All.Select(c => PemFile.HaveSameKey(c, renewed) ? renewed : c)] };
         PemFile.Replace(Path.Combine(tlsDirectory, TrustedCas.FileName), known.ToPem(), isSecret: false);
@@ -206,21 +206,25 @@ public sealed class ClusterCa : IDisposable
             RandomNumberGenerator.GetBytes(16));
     }
 
-    private static ClusterCa Generate(string tlsDirectory, FileMode keyMode, string name, TimeProvider time)
+    private static ClusterCa Generate(string tlsDirectory, FileMode keyMode, string name, X509Certificate2? predecessor, TimeProvider time)
     {
         using ECDsa key = GenerateKey();
         string separator = keyMode == FileMode.Append ? "\n" : ""; // A file restored by copy and paste may lack its final newline.
         PemFile.Write(Path.Combine(tlsDirectory, KeyFile), keyMode, $"{separator}{key.ExportPkcs8PrivateKeyPem()}\n", isSecret: true);
-        return new ClusterCa(CreateSelfSigned(new X500DistinguishedName($"CN={name}"), key, time));
+        return new ClusterCa(CreateSelfSigned(new X500DistinguishedName($"CN={name}"), key, predecessor, time));
     }
 
-    private static X509Certificate2 CreateSelfSigned(X500DistinguishedName name, ECDsa key, TimeProvider time)
+    private static X509Certificate2 CreateSelfSigned(
+        X500DistinguishedName name, ECDsa key, X509Certificate2? predecessor, TimeProvider time)
     {
         CertificateRequest request = new(name, key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, true, 0, true));
         request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign, true));
         request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, false));
         DateTimeOffset now = time.GetUtcNow();
-        return request.CreateSelfSigned(now - ClockSkew, now + CaLifetime);
+
+        // If this host's clock is ahead, a CA that became valid only now would lock out the whole cluster once the clock is corrected.
+        DateTimeOffset start = predecessor is not null && predecessor.NotBefore < now - ClockSkew ? predecessor.NotBefore : now - ClockSkew;
+        return request.CreateSelfSigned(start, now + CaLifetime);
     }
 }
