@@ -128,6 +128,47 @@ public sealed class ErasureTests
         Assert.Equal(("active+clean", 0), (Stats.State, Stats.ScrubErrors));
     }
 
+    /// <summary>Found by simulator seed 20756 with erasure coding. The pool is 2+3, so that it stays active without two holders.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_pending_write_survives_the_start_of_a_backfill_while_recovery_may_need_it(bool restarts)
+    {
+        const int None = int.MaxValue;
+        TestCluster cluster = new(5, 3, _cluster.Options with { MaxLogEntries = 4 }, [0, 1, 2, 3, 4], dataShards: 2);
+        cluster.Run();
+        cluster.Write("a", Text);
+        cluster.Down([3, 4], [0, 1, 2, None, None]);
+        cluster.RunFor(30_000);
+        cluster.Write("a", "newer");
+
+        // OSDs 1 and 2 fail before they learn that the write is committed, and return after it has left the log.
+        cluster.MessageFilter = static (_, to, message) => to.Value is not (1 or 2) || message.CommittedThrough is null;
+        cluster.Up(3, 0, 1, 2, 3, None);
+        cluster.Up(4, 0, 1, 2, 3, 4);
+        cluster.RunFor(10_000);
+        cluster.Down([1, 2], [0, None, None, 3, 4]);
+        cluster.RunFor(30_000);
+        Array.ForEach([.. Enumerable.Range(0, 20)], i => cluster.Write("b", $"{i}"));
+        cluster.MessageFilter = (_, _, message) => !restarts || message is not ShardRead;
+        cluster.Up(1, 0, 1, None, 3, 4);
+        cluster.Up(2, 0, 1, 2, 3, 4);
+        cluster.RunFor(10_000);
+        if (restarts)
+        {
+            cluster.Down([1, 2], [0, None, None, 3, 4]);
+            cluster.MessageFilter = static (_, _, _) => true;
+            cluster.Up(1, 0, 1, None, 3, 4);
+            cluster.Up(2, 0, 1, 2, 3, 4);
+        }
+
+        cluster.RunFor(60_000);
+        Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
+        Assert.Equal("newer", cluster.Read("a"));
+        Assert.All(Enumerable.Range(0, 5), osd => Assert.Empty(
+            cluster.Osds[osd].Store.ListMeta(cluster.GetCopy(cluster.Pg, osd), "pending.", "pending/")));
+    }
+
     /// <summary>It could be decoded, but one more disk failure would then lose the object.</summary>
     [Fact]
     public void An_unacknowledged_write_on_fewer_than_min_size_shards_is_discarded()

@@ -351,14 +351,19 @@ internal sealed class ErasureBackend : PoolBackend
             _committed = committed;
         }
 
-        // A stray learns that a write is committed only from a request for that version.
         StoreTransaction transaction = new();
         bool hasApplied = message switch
         {
             RepOp or LeaseRequest => false,
-            ShardRead read when _pg.State is not ReplicaActive => _pending.Commit(transaction, read.State.HeadId, v => v == read.Version),
-            Pull pull when _pg.State is not ReplicaActive => _pending.Commit(transaction, pull.Object, v => v == pull.Version),
-            _ => _committed is { } version && _pending.Commit(transaction, version),
+            _ => _committed is { } version && _pending.Commit(transaction, version, isScanning: message is BackfillScan),
+        };
+
+        // A stray, or a backfill target whose log does not reach back to a write, learns that it is committed only from a request for it.
+        hasApplied |= message switch
+        {
+            ShardRead read => _pending.Commit(transaction, read.State.HeadId, v => v == read.Version),
+            Pull pull => _pending.Commit(transaction, pull.Object, v => v == pull.Version),
+            _ => false,
         };
         if (hasApplied)
         {

@@ -16,7 +16,8 @@ namespace Cairn.Pg.Backends.Erasure;
 /// <remarks>
 /// A write is stored in the PG's metadata. Large data goes to a hidden object instead, from which the store moves it without copying. An
 /// object has at most one pending write. A write that peering removes from the log is kept until that peering has completed, because
-/// another one may bring it back.
+/// another one may bring it back. A write that is older than the log with which a backfill starts may or may not have been committed, and
+/// recovery may need either version. It is kept until the primary reads that version or starts to scan, which it does after recovery.
 /// </remarks>
 internal sealed class PendingWrites
 {
@@ -76,13 +77,15 @@ internal sealed class PendingWrites
     }
 
     /// <summary>Applies the writes up to a committed version, and discards those that are no longer in the log.</summary>
+    /// <param name="isScanning">Whether backfill is about to list the objects, after which no write older than the log may apply.</param>
     /// <returns>Whether there were any.</returns>
-    public bool Commit(StoreTransaction transaction, Eversion committed)
+    public bool Commit(StoreTransaction transaction, Eversion committed, bool isScanning = false)
     {
+        int kept = _pg.LastBackfill.IsAtStart && !isScanning ? CountOlderThanLog() : 0;
         (int count, Eversion before) = (0, LastApplied);
-        for (; count < _writes.Count; count++)
+        for (; kept + count < _writes.Count; count++)
         {
-            Write write = _writes[count];
+            Write write = _writes[kept + count];
             bool isWanted = _pg.Log.Contains(write.Version) && !_pg.Missing.Contains(write.Object);
             if (isWanted && write.Version > committed)
             {
@@ -100,7 +103,7 @@ internal sealed class PendingWrites
             transaction.Add(new SetMeta(AppliedKey, value.WrittenMemory));
         }
 
-        _writes.RemoveRange(0, count);
+        _writes.RemoveRange(kept, count);
         return count > 0;
     }
 
@@ -127,6 +130,8 @@ internal sealed class PendingWrites
         child._writes.ForEach(w => childTransaction.Add(Encode(w)));
         child._writes.ForEach(w => parentTransaction.Add(new RemoveMeta(GetKey(w.Version))));
     }
+
+    private int CountOlderThanLog() => _writes.Count(w => w.Version <= _pg.Log.Tail);
 
     private static void Finish(StoreTransaction transaction, Write write, bool isApplied) =>
         (isApplied ? transaction.Append(write.Changes) : transaction.Add(new RemoveObject(write.Object.PendingId)))
