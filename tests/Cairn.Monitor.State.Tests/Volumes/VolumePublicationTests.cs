@@ -52,6 +52,25 @@ public sealed class VolumePublicationTests
     }
 
     [Fact]
+    public void A_new_client_does_not_inherit_the_volumes_of_a_removed_one_with_the_same_name()
+    {
+        Ok(_world.Snapshot("v", "s"));
+        Ok(_world.Clone("v", "s", "clone"));
+        Ok(_world.Run("clone", new() { Publish = new() { Entity = _node.Entity, Version = _world["clone"].Record.Version } }));
+        Ok(Publish(Version));
+        Ok(_world.Acquire(_world["v"].Key, _node, Ok(_world.Open("v", _node)).OpenedVersion));
+
+        ChangeResult removed = _world.World.Command(new() { AuthRemove = new() { Entity = _node.Entity, Confirm = true } });
+
+        Assert.Empty(_world.World.Map.Namespaces.Values.SelectMany(static n => n.Publications));
+        Assert.Equal("removed client.node, and unpublished 2 volume(s) from it", removed.Message);
+        Assert.Equal(ErrorCode.VolumeNotFound, _world.Open("v", _world.AddClient("node", "profile volume-host")).Code);
+        Caller other = _world.AddClient("other", "profile volume-host");
+        Ok(_world.Run("v", new() { Publish = new() { Entity = other.Entity, Version = Version } }));
+        Ok(_world.Acquire(_world["v"].Key, other, Ok(_world.Open("v", other)).OpenedVersion));
+    }
+
+    [Fact]
     public void A_reader_keeps_a_shared_volume_however_many_other_hosts_come_and_go()
     {
         void Share(Caller host) =>

@@ -166,7 +166,7 @@ public sealed class AuthAdmin
         _monitors.ApplyAsync(new() { AuthCaps = new() { Entity = client, Caps = new() { Mon = caps.Mon, Osd = caps.Osd } } },
             cancellationToken);
 
-    /// <summary>Removes a client's capabilities and revokes its certificates.</summary>
+    /// <summary>Removes a client's capabilities, unpublishes its volumes and revokes its certificates.</summary>
     /// <param name="confirm">Whether to proceed even if the client has volumes open.</param>
     public Task<CommandOutcome> RemoveClientAsync(string client, bool confirm = false, CancellationToken cancellationToken = default) =>
         _monitors.ApplyAsync(new() { AuthRemove = new() { Entity = client, Confirm = confirm } }, cancellationToken);

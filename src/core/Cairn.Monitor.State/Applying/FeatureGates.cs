@@ -75,7 +75,10 @@ public static class FeatureGates
     /// <summary>Erasure-coded pools can be created, after which an OSD whose release does not know them can no longer come up.</summary>
     public const uint ErasureCoding = FeatureLevel.ErasureCoding;
 
-    /// <summary>One command adds grants to the clients of several hosts. OSDs do not need to support this level.</summary>
+    /// <summary>
+    /// One command adds grants to the clients of several hosts, and removing a client unpublishes its volumes. OSDs do not need to support
+    /// this level.
+    /// </summary>
     public const uint HostGrants = FeatureLevel.HostGrants;
 
     /// <summary>The highest feature level that this release can apply.</summary>

@@ -124,9 +124,11 @@ internal static partial class AuthHandler
         }
 
         bool found = draft.Map.Auth.ContainsKey(command.Entity);
+        string unpublished = draft.FeatureLevel < FeatureGates.HostGrants ? ""
+            : CatalogEditor.Run(draft, ClientCaps.Administrator, e => VolumePublishHandler.UnpublishAll(e, command.Entity)).Message;
         draft.Map = draft.Map with { Auth = draft.Map.Auth.Remove(command.Entity) };
         return ChangeResult.Ok(
-            found ? $"removed {command.Entity}{KeyRevocationHandler.RevokeOnRemoval(draft, command.Entity)}"
+            found ? $"removed {command.Entity}{unpublished}{KeyRevocationHandler.RevokeOnRemoval(draft, command.Entity)}"
                 : $"{command.Entity} does not exist");
     }
 

@@ -96,6 +96,25 @@ internal static class VolumePublishHandler
         return [.. withdrawn.Select(static p => p.Entity)];
     }
 
+    /// <summary>Takes all volumes from a client that is being removed, because a later client with its name would inherit them.</summary>
+    public static string UnpublishAll(CatalogEditor editor, string entity)
+    {
+        NamespaceState[] GetStates() => [.. editor.Map.Namespaces.Values.Where(s => s.Publications.Any(p => p.Entity == entity))];
+        int count = GetStates().Count(s => s.FindPublication(entity) is not null);
+        foreach (NamespaceState state in GetStates())
+        {
+            if (VolumeKey.FromNamespace(state.Id) is { } key && editor.Catalog.Find(key) is { } volume
+                && Withdraw(editor, volume, entity) is { Length: > 0 } hosts)
+            {
+                VolumeLockHandler.FenceUnpublished(editor, editor.Update(volume, static _ => { }), hosts);
+            }
+        }
+
+        // These are in pools whose catalog has not been loaded yet.
+        Array.ForEach(GetStates(), s => editor.SetLock(s with { Publications = s.Publications.RemoveAll(p => p.Entity == entity) }));
+        return count > 0 ? $", and unpublished {count} volume(s) from it" : "";
+    }
+
     public static string MarkFormatting(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "format this volume", orIfPublished: true);
