@@ -3,6 +3,7 @@ using System.Globalization;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Maps;
+using Cairn.Volumes;
 
 namespace Cairn.Cluster.Tests.Volumes;
 
@@ -248,6 +249,34 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         // mkfs discards and zeroes the whole volume, which must not write data. 'scripts/bench limits' checks how long it takes.
         Assert.InRange(await volumes.BytesWrittenAsync("ext4"), 1, 1L << 30);
         Assert.InRange(await volumes.BytesWrittenAsync("xfs"), 1, 1L << 30);
+    }
+
+    /// <summary>On a busy cluster, the query for the object map can time out in the same way, which made mkfs take minutes.</summary>
+    [Fact]
+    public async Task A_discard_does_not_remove_each_absent_object_of_a_PG_that_was_down_when_the_volume_was_opened()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);
+        await cluster.CreatePoolAsync("vms", size: 1, pgs: 8);
+        await cluster.CairnAsync("volume", "create", "vms/v", "16G");
+        await using CairnClient client = await cluster.ConnectAsync();
+        await using Volume volume = await (await VolumePool.OpenAsync(client, "vms")).OpenAsync("v");
+        int FindOn(int osd, string nspace) =>
+            Enumerable.Range(0, 4096).First(n => client.Map.MapPg(client.Map.ObjectToPg(1, nspace, $"{n:x16}")).ActingPrimary.Value == osd);
+        (long offset, string probe) = ((long)FindOn(0, $"volume:{volume.Info.Id}") << 22, $"{FindOn(1, ""):x16}");
+        await cluster.DevAsync("kill", "osd.1");
+        await volume.WriteAsync(offset, "data"u8.ToArray());
+        await cluster.DevAsync("start", "osd.1");
+        PoolContext pool = await client.OpenPoolAsync("vms");
+        await pool.WriteFullAsync(probe, "before"u8.ToArray());
+        await cluster.WaitForCleanAsync();
+
+        await volume.DiscardAsync(0, volume.Size);
+
+        // A version counts the writes to its PG, which has 512 of the volume's names.
+        Assert.InRange((await pool.WriteFullAsync(probe, "after"u8.ToArray())).Number, 2ul, 50ul);
+        byte[] read = new byte[4];
+        await volume.ReadAsync(offset, read);
+        Assert.Equal(new byte[4], read);
     }
 
     [Fact]

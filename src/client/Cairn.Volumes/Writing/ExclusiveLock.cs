@@ -22,6 +22,9 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     private volatile bool _isOwner;
     private volatile bool _wasOwner;
 
+    /// <summary>Whether a query took so long that it may have timed out, and reported objects that do not exist.</summary>
+    private volatile bool _mayHaveTimedOut;
+
     /// <summary>Completes when another process has taken over the lock, or the handle has become invalid.</summary>
     public Task Lost => _lost.Task;
 
@@ -73,7 +76,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
         }
     }
 
-    /// <summary>Lists the objects in a range that may exist, in order. The lock must have been acquired.</summary>
+    /// <summary>Lists the objects in a range that may exist, in order. The lock must be owned, and the range not written.</summary>
     /// <param name="to">The end of the range, exclusive.</param>
     public async IAsyncEnumerable<long> ListExistingObjectsAsync(long first, long to)
     {
@@ -101,7 +104,16 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
                 existing.LoadChunk(ObjectBitmap.GetChunkIndex(start), await QueryChunkAsync(start).NoContext());
             }
 
+            List<long> found = [];
             for (long number = existing.FindNext(first, end); number < end; number = existing.FindNext(number + 1, end))
+            {
+                found.Add(number);
+            }
+
+            // Asking again costs far less than removing each of the objects.
+            BitArray? exists = _isShared || !_mayHaveTimedOut || found.Count <= Volume.ObjectConcurrency ? null
+                : await QueryAsync([.. found.Select(ObjectNames.Get)]).NoContext();
+            foreach (long number in found.Where((_, i) => exists?[i] ?? true))
             {
                 yield return number;
             }
@@ -334,12 +346,20 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
         }
     }
 
-    private Task<BitArray> QueryChunkAsync(long start)
+    private Task<BitArray> QueryChunkAsync(long start) => QueryAsync(
+        ObjectNames.GetRange(start, (int)Math.Clamp(volume.CountObjects(volume.Info.DataEnd) - start, 0, ObjectBitmap.ChunkObjects)));
+
+    private async Task<BitArray> QueryAsync(string[] names)
     {
-        string[] names = ObjectNames.GetRange(
-            start, (int)Math.Clamp(volume.CountObjects(volume.Info.DataEnd) - start, 0, ObjectBitmap.ChunkObjects));
         TimeSpan timeout = mode.HasFlag(VolumeMode.Job) ? Timeout.InfiniteTimeSpan : ObjectBitmap.QueryTimeout;
-        return volume.Views.QueryAsync(view => view.Objects.FindObjectsAsync(names, timeout, _closing.Token));
+        long started = catalog.Time.GetTimestamp();
+        BitArray exists = await volume.Views.QueryAsync(view => view.Objects.FindObjectsAsync(names, timeout, _closing.Token)).NoContext();
+        if (catalog.Time.GetElapsedTime(started) > ObjectBitmap.QueryTimeout / 2)
+        {
+            _mayHaveTimedOut = true;
+        }
+
+        return exists;
     }
 
     private async Task WatchForTakeoverAsync()
