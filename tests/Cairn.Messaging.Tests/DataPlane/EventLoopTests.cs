@@ -1,12 +1,15 @@
 using System.Collections.Concurrent;
 using System.Net;
+using System.Runtime.CompilerServices;
 using Cairn.Common;
 using Cairn.Hosting.Listening;
+using Cairn.Linux;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.DataPlane.Loops;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Messaging.Tests.DataPlane;
 
@@ -161,6 +164,7 @@ public class EventLoopTests : IDisposable
                 Thread sender = new(() => quiet!.Send(follow));
                 sender.Start();
                 sender.Join();
+                WaitForPendingEvent(loop); // A TCP segment may be delivered after the send has returned, even on loopback.
             }
             else
             {
@@ -210,6 +214,20 @@ public class EventLoopTests : IDisposable
     private Task<DataConnection> ConnectAsync(DataListener listener, IFrameHandler handler) =>
         new DataConnector(_cluster.CreateOptions(EntityName.Client("admin"))).ConnectAsync(
             listener.Address, Osd, handler, CancellationToken.None);
+
+    /// <summary>An epoll instance is itself readable while it has events, which it keeps.</summary>
+    private static void WaitForPendingEvent(EventLoop loop)
+    {
+        int watcher = Epoll.Create();
+        using SafeFileHandle owner = new(watcher, ownsHandle: true);
+        Epoll.Register(watcher, GetEpoll(loop), Epoll.Readable, 0);
+        while (Epoll.Wait(watcher, new byte[Epoll.EventBytes], Timeout.Infinite) <= 0)
+        {
+        }
+    }
+
+    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_epoll")]
+    private static extern ref int GetEpoll(EventLoop loop);
 
     private sealed class Callback(Action dispose) : IDisposable
     {
