@@ -152,12 +152,18 @@ public sealed class CrashTests
         string follower = quorum.Names.First(n => n != leader);
         await quorum.WaitUntilListeningAsync(follower);
         Directory.Delete(Path.Combine(quorum.GetDataDirectory(follower), "snapshots"));
+
+        // Now every commit needs the follower. If it could fall behind, it would be sent the leader's snapshot instead of taking its own.
+        quorum.KillHard(quorum.Names.Single(n => n != leader && n != follower));
+        Task<int> exit = quorum.GetProcess(follower).WaitForExitAsync(Hang.Limit);
+        using CancellationTokenSource stop = new();
         for (int i = 0; i < 12; i++)
         {
-            await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+            await Task.WhenAny(exit, quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()), stop.Token));
         }
 
-        Assert.Equal(1, await quorum.GetProcess(follower).WaitForExitAsync(Hang.Limit));
+        await stop.CancelAsync();
+        Assert.Equal(1, await exit);
     }
 
     /// <summary>
