@@ -30,4 +30,17 @@ public sealed class OpenVolumeRevocationTests
         CatalogWorld.Ok(CreateToken(keepsOld: true));
         CatalogWorld.Ok(Revoke(confirm: true));
     }
+
+    [Fact]
+    public void A_writer_of_an_older_release_counts_although_it_has_no_handle()
+    {
+        CatalogWorld world = new();
+        Caller host = world.AddClient("host1", "profile volumes pool=vms");
+        CatalogWorld.Ok(world.Create("db"));
+        CatalogWorld.Ok(world.Acquire(world["db"].Key, host, openedVersion: null));
+
+        ChangeResult refusal = world.World.Command(new Command { AuthRevoke = new() { Entity = host.Entity } });
+
+        ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "vms/db on host1");
+    }
 }

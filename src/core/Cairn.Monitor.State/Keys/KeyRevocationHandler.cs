@@ -124,20 +124,25 @@ internal static partial class KeyRevocationHandler
     /// <summary>Lists the volumes that a client has open, with their hosts. Returns null if there are none.</summary>
     public static string? ListOpenVolumes(Draft draft, string entity)
     {
-        if (!draft.Volumes.HandleCounts.ContainsKey(entity))
-        {
-            return null;
-        }
-
         CatalogView view = new(draft.Map, draft.Volumes);
+
+        // During an upgrade, a writer of an older release has only its lock, and the catalog may not have been loaded yet.
+        IEnumerable<string> withoutHandle =
+            from state in draft.Map.Namespaces.Values
+            from writer in state.Writers
+            where draft.FeatureLevel >= FeatureGates.HostGrants && writer.Entity == entity && !writer.HasHandle
+            let key = VolumeKey.FromNamespace(state.Id)
+            where key is not null
+            let volume = draft.Volumes.Find(key.Value)
+            select $"{(volume is null ? $"a volume of {view.GetPoolName(state.Id.Pool)}" : view.GetPath(volume))} on {writer.Host}";
         string[] open =
         [
             .. draft.Volumes.Sessions.Where(s => s.Key.Entity == entity).SelectMany(static s => s.Value).Distinct()
                 .Select(key => draft.Volumes.Find(key)!)
                 .SelectMany(v => v.LiveHandles.Where(h => h.Entity == entity).Select(h => $"{view.GetPath(v)} on {h.Client.Host}"))
-                .Distinct(),
+                .Concat(withoutHandle).Distinct(),
         ];
-        return CatalogView.FormatList(open, open.Length);
+        return open.Length == 0 ? null : CatalogView.FormatList(open, open.Length);
     }
 
     /// <summary>Returns the reason why an OSD cannot boot, or null. An OSD that would accept revoked certificates must not serve.</summary>
