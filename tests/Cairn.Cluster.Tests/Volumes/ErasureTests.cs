@@ -89,11 +89,15 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
         int[] acting = [.. map.RootElement.GetProperty("acting").EnumerateArray().Select(static osd => osd.GetInt32())];
         await ScrubTests.CorruptAsync(Path.Combine(Cluster.DataDirectory, $"osd.{acting[shard]}"), data[(shard << 14)..][..4096]);
 
-        await Cluster.CairnAsync("get", "-p", "vms", name, file);
-
-        Assert.Equal(data, await File.ReadAllBytesAsync(file));
+        // If the shard is slow, a read decodes from the others and never sees the corruption. Every read must return the right data.
         string log = Path.Combine(Cluster.DataDirectory, "log", $"osd.{acting[0]}.log");
-        await ClusterWaits.WaitForLogAsync(log, name);
+        await Hang.UntilAsync(async () =>
+        {
+            await Cluster.CairnAsync("get", "-p", "vms", name, file);
+            Assert.Equal(data, await File.ReadAllBytesAsync(file));
+            return (await File.ReadAllTextAsync(log)).Contains(name, StringComparison.Ordinal);
+        });
+
         Assert.DoesNotContain("[INTERNAL]", await File.ReadAllTextAsync(log), StringComparison.Ordinal);
         await Hang.UntilAsync(async () => (await Cluster.TryCairnAsync("scrub", "--deep", "vms")).ExitCode == 0);
     }
