@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
 
 namespace Cairn.Cluster.Tests.Harness;
@@ -41,7 +42,8 @@ public static class CairnExecutable
         using Process process = Process.Start(start)!;
         process.StandardInput.Close();
         Task<string> output = process.StandardOutput.ReadToEndAsync();
-        Task<string> error = process.StandardError.ReadToEndAsync();
+        ConcurrentQueue<string> error = [];
+        Task readingError = CollectAsync(process.StandardError, error);
         limit ??= Hang.Limit;
         using var timeout = new CancellationTokenSource(limit.Value);
         try
@@ -51,12 +53,23 @@ public static class CairnExecutable
         catch (OperationCanceledException)
         {
             process.Kill(entireProcessTree: true);
-            await Task.WhenAny(error, Task.Delay(TimeSpan.FromSeconds(10))); // A daemon that it started may keep the pipe open.
+
+            // This does not wait for the end of the stream, because a daemon that the process started may keep the pipe open.
             Assert.Fail(
                 $"timed out after {limit}: {executable} {string.Join(' ', arguments)}\n"
-                + string.Join('\n', (error.IsCompleted ? await error : "").TrimEnd().Split('\n').TakeLast(5)));
+                + string.Join('\n', string.Concat(error).TrimEnd().Split('\n').TakeLast(5)));
         }
 
-        return new ProcessResult(process.ExitCode, await output, await error);
+        await readingError;
+        return new ProcessResult(process.ExitCode, await output, string.Concat(error));
+    }
+
+    private static async Task CollectAsync(StreamReader reader, ConcurrentQueue<string> text)
+    {
+        char[] buffer = new char[4096];
+        while (await reader.ReadAsync(buffer) is > 0 and int count)
+        {
+            text.Enqueue(new string(buffer, 0, count));
+        }
     }
 }
