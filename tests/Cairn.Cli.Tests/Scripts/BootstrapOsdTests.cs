@@ -287,6 +287,15 @@ public sealed class BootstrapOsdTests : IDisposable
     }
 
     [Fact]
+    public void Running_daemons_keep_their_access_to_the_data_directory_while_it_changes_owner()
+    {
+        Directory.CreateDirectory(GetPath("var/lib/cairn")).UnixFileMode = (UnixFileMode)0b111_101_000;
+        WriteStub("bin/chown", $"[ \"$2\" != '{GetPath("var/lib/cairn")}' ] || stat -c 'chown at mode %a' \"$2\" >>\"$LOG\"");
+        Assert.Equal((0, ""), Run("--data", _data));
+        Assert.StartsWith("chown at mode 755", ReadLog(), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void The_address_is_required_if_it_cannot_be_detected()
     {
         WriteStub("bin/ip", "exit 1");
