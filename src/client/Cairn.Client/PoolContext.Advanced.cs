@@ -61,15 +61,16 @@ public sealed partial class PoolContext
     /// <returns>
     /// One bit for each name. By then, every PG has completed or will reject all operations that the client's map forbids.
     /// </returns>
-    public Task<BitArray> FindObjectsAsync(IReadOnlyList<string> names, CancellationToken cancellationToken = default) =>
-        Scanner.FindObjectsAsync(names, Timeout.InfiniteTimeSpan, cancellationToken);
+    public async Task<BitArray> FindObjectsAsync(IReadOnlyList<string> names, CancellationToken cancellationToken = default) =>
+        (await Scanner.FindObjectsAsync(names, Timeout.InfiniteTimeSpan, cancellationToken).NoContext()).MayExist;
 
     /// <summary>Determines which of these objects may exist, without waiting indefinitely for PGs that are down.</summary>
     /// <param name="names">The object names.</param>
     /// <param name="timeout">How long to wait for the PGs. The objects of those that have not replied are reported as existing.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <returns>One bit for each name.</returns>
-    public Task<BitArray> FindObjectsAsync(IReadOnlyList<string> names, TimeSpan timeout, CancellationToken cancellationToken = default) =>
+    /// <returns>One bit for each name, and whether any PG did not reply in time.</returns>
+    public Task<(BitArray MayExist, bool TimedOut)> FindObjectsAsync(
+        IReadOnlyList<string> names, TimeSpan timeout, CancellationToken cancellationToken = default) =>
         Scanner.FindObjectsAsync(names, timeout, cancellationToken);
 
     /// <summary>Returns the allocated parts of a range of an object, with 4 KiB granularity. The rest reads as zeros.</summary>

@@ -252,17 +252,24 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
     }
 
     /// <summary>On a busy cluster, the query for the object map can time out in the same way, which made mkfs take minutes.</summary>
-    [Fact]
-    public async Task A_discard_does_not_remove_each_absent_object_of_a_PG_that_was_down_when_the_volume_was_opened()
+    [Theory]
+    [InlineData("v")]
+    [InlineData("clone")]
+    public async Task A_discard_does_not_modify_each_absent_object_of_a_PG_that_was_down_when_the_volume_was_opened(string name)
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);
         await cluster.CreatePoolAsync("vms", size: 1, pgs: 8);
         await cluster.CairnAsync("volume", "create", "vms/v", "16G");
+        await cluster.CairnAsync("volume", "snapshot", "create", "vms/v@s");
+        await cluster.CairnAsync("volume", "clone", "vms/v@s", "vms/clone");
         await using CairnClient client = await cluster.ConnectAsync();
-        await using Volume volume = await (await VolumePool.OpenAsync(client, "vms")).OpenAsync("v");
-        int FindOn(int osd, string nspace) =>
-            Enumerable.Range(0, 4096).First(n => client.Map.MapPg(client.Map.ObjectToPg(1, nspace, $"{n:x16}")).ActingPrimary.Value == osd);
-        (long offset, string probe) = ((long)FindOn(0, $"volume:{volume.Info.Id}") << 22, $"{FindOn(1, ""):x16}");
+        VolumePool volumePool = await VolumePool.OpenAsync(client, "vms");
+        await using Volume volume = await volumePool.OpenAsync(name);
+        IEnumerable<int> FindOn(int osd, string nspace) =>
+            Enumerable.Range(0, 4096).Where(n => client.Map.MapPg(client.Map.ObjectToPg(1, nspace, $"{n:x16}")).ActingPrimary.Value == osd);
+        string parent = $"volume:{(await volumePool.GetAsync("v")).Id}";
+        long offset = (long)FindOn(0, $"volume:{volume.Info.Id}").Intersect(FindOn(0, parent)).First() << 22;
+        string probe = $"{FindOn(1, "").First():x16}";
         await cluster.DevAsync("kill", "osd.1");
         await volume.WriteAsync(offset, "data"u8.ToArray());
         await cluster.DevAsync("start", "osd.1");

@@ -43,7 +43,8 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
     /// is durable.
     /// </remarks>
     /// <param name="timeout">How long to wait for a PG. If it does not reply, its objects are reported as existing.</param>
-    public async Task<BitArray> FindObjectsAsync(IReadOnlyList<string> names, TimeSpan timeout, CancellationToken cancellationToken)
+    public async Task<(BitArray MayExist, bool TimedOut)> FindObjectsAsync(
+        IReadOnlyList<string> names, TimeSpan timeout, CancellationToken cancellationToken)
     {
         while (true)
         {
@@ -53,6 +54,7 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
             var exists = new BitArray(names.Count, defaultValue: true);
             ILookup<PgId, int> byPg = Enumerable.Range(0, pgs.Length > 0 ? names.Count : 0)
                 .ToLookup(i => map.ObjectToPg(pool.Id, nspace, names[i]));
+            bool timedOut = false;
             try
             {
                 await Task.WhenAll(pgs.Select(pg => FindInPgAsync(pg, names, [.. byPg[pg]], exists, limit.Token))).NoContext();
@@ -60,11 +62,12 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
             catch (OperationCanceledException) when (limit.IsCancellationRequested)
             {
                 cancellationToken.ThrowIfCancellationRequested();
+                timedOut = true;
             }
 
             if (GetPgCount() == pgs.Length)
             {
-                return exists;
+                return (exists, timedOut);
             }
 
             // Some PGs split in the meantime. An object that moved may be missing from all replies.

@@ -1,4 +1,5 @@
 using System.Collections;
+using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Cairn.Volumes.Writing;
 
@@ -14,6 +15,9 @@ internal sealed class ParentLayer(Volume parent, long overlap)
 {
     private readonly ObjectBitmap _objects = new();
     private readonly SemaphoreSlim _queryLock = new(1, 1);
+
+    /// <summary>The chunks whose query timed out, here or in an ancestor. They may include objects that do not exist.</summary>
+    private readonly ConcurrentDictionary<int, bool> _inexactChunks = new(concurrencyLevel: 1, capacity: 1);
     private readonly int _shift = int.Log2(parent.Info.ObjectSize);
     private long[]? _listed;
 
@@ -69,6 +73,17 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         long from, long to, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
         to = Math.Min(to, Objects);
+
+        // Asking again costs far less than masking or copying each of the objects.
+        foreach (int chunk in to - from > Volume.ObjectConcurrency ? _inexactChunks.Keys : [])
+        {
+            long start = (long)chunk * ObjectBitmap.ChunkObjects;
+            if (start < to && start + ObjectBitmap.ChunkObjects > from)
+            {
+                await QueryObjectAsync(start, isRetry: true).NoContext();
+            }
+        }
+
         long[]? listed = to - from > ObjectBitmap.MaxProbedObjects
             ? _listed ??= await parent.Extents.ListObjectsAsync(cancellationToken).NoContext()
             : null;
@@ -91,26 +106,34 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         }
     }
 
-    private async Task<bool> QueryObjectAsync(long number)
+    private async Task<bool> QueryObjectAsync(long number, bool isRetry = false)
     {
         await _queryLock.WaitAsync().NoContext();
         try
         {
-            if (!_objects.IsLoaded(number))
+            int chunk = ObjectBitmap.GetChunkIndex(number);
+            if (!_objects.IsLoaded(number) || (isRetry && _inexactChunks.ContainsKey(chunk)))
             {
-                int chunk = ObjectBitmap.GetChunkIndex(number);
                 long start = (long)chunk * ObjectBitmap.ChunkObjects;
                 int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
-                BitArray found = await parent.Views.QueryAsync(
+                (BitArray found, bool timedOut) = await parent.Views.QueryAsync(
                     view => view.Objects.FindObjectsAsync(ObjectNames.GetRange(start, count), ObjectBitmap.QueryTimeout)).NoContext();
-                IAsyncEnumerable<long> inheritedObjects =
-                    parent.View.Parent?.ListObjectsAsync(start, start + count) ?? AsyncEnumerable.Empty<long>();
+                ParentLayer? ancestor = parent.View.Parent;
+                IAsyncEnumerable<long> inheritedObjects = ancestor?.ListObjectsAsync(start, start + count) ?? AsyncEnumerable.Empty<long>();
                 await foreach (long inherited in inheritedObjects.NoContext())
                 {
                     found[(int)(inherited - start)] = true;
                 }
 
-                _objects.LoadChunk(chunk, found);
+                _objects.ReplaceChunk(chunk, found);
+                if (timedOut || ancestor?._inexactChunks.ContainsKey(chunk) == true)
+                {
+                    _inexactChunks[chunk] = true;
+                }
+                else
+                {
+                    _inexactChunks.TryRemove(chunk, out _);
+                }
             }
 
             return _objects.MayExist(number);

@@ -22,8 +22,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     private volatile bool _isOwner;
     private volatile bool _wasOwner;
 
-    /// <summary>Whether a query took so long that it may have timed out, and reported objects that do not exist.</summary>
-    private volatile bool _mayHaveTimedOut;
+    /// <summary>Whether a query has timed out, and so may have reported objects that do not exist.</summary>
+    private volatile bool _hasTimedOut;
 
     /// <summary>Completes when another process has taken over the lock, or the handle has become invalid.</summary>
     public Task Lost => _lost.Task;
@@ -111,7 +111,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
             }
 
             // Asking again costs far less than removing each of the objects.
-            BitArray? exists = _isShared || !_mayHaveTimedOut || found.Count <= Volume.ObjectConcurrency ? null
+            BitArray? exists = _isShared || !_hasTimedOut || found.Count <= Volume.ObjectConcurrency ? null
                 : await QueryAsync([.. found.Select(ObjectNames.Get)]).NoContext();
             foreach (long number in found.Where((_, i) => exists?[i] ?? true))
             {
@@ -352,11 +352,11 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     private async Task<BitArray> QueryAsync(string[] names)
     {
         TimeSpan timeout = mode.HasFlag(VolumeMode.Job) ? Timeout.InfiniteTimeSpan : ObjectBitmap.QueryTimeout;
-        long started = catalog.Time.GetTimestamp();
-        BitArray exists = await volume.Views.QueryAsync(view => view.Objects.FindObjectsAsync(names, timeout, _closing.Token)).NoContext();
-        if (catalog.Time.GetElapsedTime(started) > ObjectBitmap.QueryTimeout / 2)
+        (BitArray exists, bool timedOut) =
+            await volume.Views.QueryAsync(view => view.Objects.FindObjectsAsync(names, timeout, _closing.Token)).NoContext();
+        if (timedOut)
         {
-            _mayHaveTimedOut = true;
+            _hasTimedOut = true;
         }
 
         return exists;

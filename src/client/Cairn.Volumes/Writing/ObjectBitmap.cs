@@ -34,17 +34,12 @@ internal sealed class ObjectBitmap
     /// Which objects of the chunk exist, starting with its first. Objects beyond the given bits are assumed to exist, because the volume
     /// may have been grown and written to by another client.
     /// </param>
-    public void LoadChunk(int chunk, BitArray exists)
-    {
-        ulong[] words = new ulong[ChunkObjects / BitsPerWord];
-        Array.Fill(words, ulong.MaxValue);
-        for (int i = 0; i < exists.Length; i++)
-        {
-            words[i / BitsPerWord] &= exists[i] ? ulong.MaxValue : ~GetBitMask(i);
-        }
+    public void LoadChunk(int chunk, BitArray exists) =>
+        _chunks.TryAdd(chunk, ToWords(exists)); // Keep an existing chunk, because it may record newer writes.
 
-        _chunks.TryAdd(chunk, words); // Keep an existing chunk, because it may record newer writes.
-    }
+    /// <summary>Loads a chunk of a snapshot, which has no writes to record, whether or not it was loaded before.</summary>
+    /// <inheritdoc cref="LoadChunk"/>
+    public void ReplaceChunk(int chunk, BitArray exists) => _chunks[chunk] = ToWords(exists);
 
     /// <summary>
     /// Whether the object may exist. It is true if the object's state is unknown, so that the caller queries the cluster.
@@ -89,6 +84,18 @@ internal sealed class ObjectBitmap
     }
 
     private ulong[]? GetChunk(int chunk) => _chunks.TryGetValue(chunk, out ulong[]? words) ? words : null;
+
+    private static ulong[] ToWords(BitArray exists)
+    {
+        ulong[] words = new ulong[ChunkObjects / BitsPerWord];
+        Array.Fill(words, ulong.MaxValue);
+        for (int i = 0; i < exists.Length; i++)
+        {
+            words[i / BitsPerWord] &= exists[i] ? ulong.MaxValue : ~GetBitMask(i);
+        }
+
+        return words;
+    }
 
     private static int GetWordIndex(long number) => (int)(number % ChunkObjects) / BitsPerWord;
 
