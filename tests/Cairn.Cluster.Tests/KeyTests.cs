@@ -153,7 +153,7 @@ public sealed class KeyTests
         ErrorAssert.Mentions((await cluster.TryCairnAsync("auth", "revoke", "client.wbe")).Error, "client.wbe");
         await cluster.CairnAsync("auth", "revoke", "client.admin", "--yes-i-really-mean-it");
         ErrorAssert.Printed(ErrorCode.CertificateRejected, (await cluster.TryCairnAsync("status")).Error);
-        await cluster.CairnAsync("auth", "issue", "client.admin");
+        await cluster.CairnAsync("auth", "issue", "client.admin", "--yes-i-really-mean-it");
         await cluster.CairnAsync("status");
 
         // A client that has the map does not accept a certificate or CAs from a monitor whose key is revoked.

@@ -313,7 +313,7 @@ public sealed class VolumeTests
         Volume volume = await (await world.AddHostAsync("host1", Entity)).Pool.OpenAsync("v");
         await WriteAsync(volume, 0, 2);
 
-        await world.RunAsync(new Command { AuthCaps = new AuthCaps { Entity = Entity, Caps = new Capabilities { Mon = caps.Mon } } });
+        await world.RunAsync(new Command { AuthCaps = new() { Entity = Entity, Caps = new() { Mon = caps.Mon }, Confirm = true } });
         Task waiting = Task.WhenAll(WriteAsync(volume, 0, 3), ReadAllAsync(volume));
         await world.DelayAsync(60);
         Assert.False(waiting.IsCompleted);

@@ -71,6 +71,17 @@ public sealed class VolumePublicationTests
     }
 
     [Fact]
+    public void Removing_a_client_also_unpublishes_its_volumes_in_pools_whose_catalog_is_not_loaded()
+    {
+        Ok(Publish(Version));
+        _world.World.State = _world.World.State with { Volumes = VolumeCatalog.Empty };
+
+        Ok(_world.World.Command(new() { AuthRemove = new() { Entity = _node.Entity } }));
+
+        Assert.Empty(_world.World.Map.Namespaces.Values.SelectMany(static n => n.Publications));
+    }
+
+    [Fact]
     public void A_reader_keeps_a_shared_volume_however_many_other_hosts_come_and_go()
     {
         void Share(Caller host) =>

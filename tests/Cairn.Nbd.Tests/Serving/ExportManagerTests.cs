@@ -243,7 +243,7 @@ public sealed class ExportManagerTests : IAsyncLifetime
         Export export = await OpenAsync("other/loot", caller);
         Assert.Equal(7, await ReadLastByteAsync(export));
 
-        _world.Execute(new Command { AuthCaps = new AuthCaps { Entity = caller.Entity, Caps = new Capabilities { Osd = Partial } } });
+        _world.Execute(new Command { AuthCaps = new() { Entity = caller.Entity, Caps = new() { Osd = Partial }, Confirm = true } });
         Assert.False(_exports.IsAuthorized(export.Volume, caller));
         await Assert.ThrowsAsync<ExportException>(() => OpenAsync("other/loot", caller));
     }

@@ -42,7 +42,7 @@ public static class SimCommands
         Build(c => c.AuthAdd = new AuthAdd { Entity = entity, Caps = new Capabilities { Osd = osd } });
 
     public static Command SetCapability(string entity, string osd) =>
-        Build(c => c.AuthCaps = new AuthCaps { Entity = entity, Caps = new Capabilities { Osd = osd } });
+        Build(c => c.AuthCaps = new AuthCaps { Entity = entity, Caps = new Capabilities { Osd = osd }, Confirm = true });
 
     public static Command Revoke(string entity) => Build(c => c.AuthRevoke = new AuthRevoke { Entity = entity });
 

@@ -161,9 +161,11 @@ public sealed class AuthAdmin
             cancellationToken);
 
     /// <summary>Replaces all capabilities of a client.</summary>
-    public Task<CommandOutcome> SetCapabilitiesAsync(string client, ClientCapabilities caps, CancellationToken cancellationToken =
-        default) =>
-        _monitors.ApplyAsync(new() { AuthCaps = new() { Entity = client, Caps = new() { Mon = caps.Mon, Osd = caps.Osd } } },
+    /// <param name="confirm">Whether to proceed even if the client loses access to volumes that it has open.</param>
+    public Task<CommandOutcome> SetCapabilitiesAsync(
+        string client, ClientCapabilities caps, bool confirm = false, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(
+            new() { AuthCaps = new() { Entity = client, Caps = new() { Mon = caps.Mon, Osd = caps.Osd }, Confirm = confirm } },
             cancellationToken);
 
     /// <summary>Removes a client's capabilities, unpublishes its volumes and revokes its certificates.</summary>

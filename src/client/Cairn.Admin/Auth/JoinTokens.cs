@@ -79,7 +79,7 @@ internal static class JoinTokens
         if (expected is not null && expected != $"{entity}")
         {
             throw new AdminException(
-                ErrorCode.TokenInvalid, $"this token is for {entity}, not for {expected}; it has not been used, and is still valid");
+                ErrorCode.TokenInvalid, $"this token is for {entity}, not for {expected}; this attempt has not used it");
         }
 
         Guid fsid = new(token.Fsid.Span, bigEndian: true);

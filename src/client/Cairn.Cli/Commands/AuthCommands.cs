@@ -128,7 +128,8 @@ internal static class AuthCommands
             Client, Caps, (cli, client, caps) => cli.ShowAsync(cli.Admin.Auth.AddClientAsync(client, caps!, cli.Token))),
         Define(
             "caps", "Replace all capabilities of a client.",
-            Client, Caps, (cli, client, caps) => cli.ShowAsync(cli.Admin.Auth.SetCapabilitiesAsync(client, caps!, cli.Token))),
+            Client, Caps, Confirm("Proceed even if the client loses access to volumes that it has open."),
+            (cli, client, caps, confirm) => cli.ShowAsync(cli.Admin.Auth.SetCapabilitiesAsync(client, caps!, confirm, cli.Token))),
         Define("get", "Show a client's capabilities, certificates and join tokens.", Client,
             (cli, client) => cli.ShowAsync(cli.Admin.Auth.GetClientAsync(client, cli.Token), Format)),
         Define(

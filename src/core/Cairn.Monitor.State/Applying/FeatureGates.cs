@@ -76,8 +76,9 @@ public static class FeatureGates
     public const uint ErasureCoding = FeatureLevel.ErasureCoding;
 
     /// <summary>
-    /// One command adds grants to the clients of several hosts, removing a client unpublishes its volumes, and revoking a writer of an
-    /// older release needs confirmation. OSDs do not need to support this level.
+    /// One command adds grants to the clients of several hosts, and removing a client unpublishes its volumes. Revoking the
+    /// administrator or a writer of an older release needs confirmation, as do capabilities that exclude an open volume. OSDs do not need
+    /// to support this level.
     /// </summary>
     public const uint HostGrants = FeatureLevel.HostGrants;
 

@@ -40,6 +40,7 @@ internal static partial class AuthHandler
     {
         ClientCaps requested = ReadCaps(command.Caps);
         return Validate(draft, command.Entity, requested) ?? VolumeGrantResolver.Resolve(draft, ref requested)
+            ?? (command.Confirm ? null : CheckOpenVolumes(draft, command.Entity, requested))
             ?? (draft.Map.Auth.ContainsKey(command.Entity) || command.Entity == ClientCaps.Administrator
                 ? StoreCaps(draft, command.Entity, requested, "updated the capabilities of")
                 : ChangeResult.NotFound(ErrorCode.ClientNotFound, $"{command.Entity} does not exist; create it with 'cairn auth add'"));
@@ -124,11 +125,16 @@ internal static partial class AuthHandler
         }
 
         bool found = draft.Map.Auth.ContainsKey(command.Entity);
-        string unpublished = draft.FeatureLevel < FeatureGates.HostGrants ? ""
-            : CatalogEditor.Run(draft, ClientCaps.Administrator, e => VolumePublishHandler.UnpublishAll(e, command.Entity)).Message;
+        ChangeResult unpublished = draft.FeatureLevel < FeatureGates.HostGrants ? ChangeResult.Ok("")
+            : CatalogEditor.Run(draft, ClientCaps.Administrator, e => VolumePublishHandler.UnpublishAll(e, command.Entity));
+        if (unpublished.Status != CommandStatus.Ok)
+        {
+            return unpublished;
+        }
+
         draft.Map = draft.Map with { Auth = draft.Map.Auth.Remove(command.Entity) };
         return ChangeResult.Ok(
-            found ? $"removed {command.Entity}{unpublished}{KeyRevocationHandler.RevokeOnRemoval(draft, command.Entity)}"
+            found ? $"removed {command.Entity}{unpublished.Message}{KeyRevocationHandler.RevokeOnRemoval(draft, command.Entity)}"
                 : $"{command.Entity} does not exist");
     }
 
@@ -187,6 +193,28 @@ internal static partial class AuthHandler
         return entity == ClientCaps.Administrator && !mon.Allows(Access.All)
             ? ChangeResult.Refused(
                 ErrorCode.Refused, $"{entity} must keep mon 'allow *', which it needs to manage other clients' capabilities")
+            : null;
+    }
+
+    /// <summary>Capabilities are replaced as a whole, so adding a grant can easily drop one that is in use.</summary>
+    private static ChangeResult? CheckOpenVolumes(Draft draft, string entity, ClientCaps requested)
+    {
+        bool[] GetAccess(ClientCaps caps, VolumeKey volume)
+        {
+            (MonCaps mon, OsdCaps osd, string pool) = (MonCaps.Parse(caps.Mon), OsdCaps.Parse(caps.Osd), draft.Map.Pools[volume.Pool].Name);
+            bool isPublished = draft.Map.Namespaces.GetValueOrDefault(volume.Namespace)?.FindPublication(entity) is not null;
+            VolumeAccess access = isPublished && mon.Has(Role.VolumeHost) ? VolumeAccess.Use : mon.GetVolumeAccess(pool, volume.Id);
+            bool Allows(Access needed) => (isPublished && osd.IsVolumeHost) || osd.Allows(needed, pool, volume.Namespace.Name, null);
+            return [access >= VolumeAccess.Read, access >= VolumeAccess.Use, Allows(Access.Read), Allows(Access.Write)];
+        }
+
+        bool LosesAccess(VolumeKey volume) => draft.Map.Pools.ContainsKey(volume.Pool)
+            && GetAccess(ClientCaps.Get(draft.Map, entity), volume).Zip(GetAccess(requested, volume)).Contains((true, false));
+        return draft.FeatureLevel >= FeatureGates.HostGrants && KeyRevocationHandler.ListOpenVolumes(draft, entity, LosesAccess) is { } open
+            ? ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"{entity} would lose access to volumes that it has open ({open}), because these capabilities replace all of its "
+                + $"current ones (see 'cairn auth get {entity}'); close the volumes, or pass --yes-i-really-mean-it")
             : null;
     }
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Daemons;
@@ -110,6 +111,15 @@ internal static partial class KeyRevocationHandler
                 + $"or keep the old certificate valid with 'cairn auth token {entity} --keep-old'");
         }
 
+        // Hosts that were installed by an older release share this key, and their idle or reconnecting clients are not visible here.
+        if (!isConfirmed && entity == ClientCaps.Administrator && draft.FeatureLevel >= FeatureGates.HostGrants)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"other hosts and their NBD servers may use {entity}, and would be locked out until they get a new certificate; pass "
+                + $"--yes-i-really-mean-it to confirm, or keep the old ones valid with 'cairn auth token {entity} --keep-old'");
+        }
+
         bool isInService = ParseOsdEntity(entity) is { } osd
             ? draft.Map.IsUp(osd)
             : draft.Map.Monitors.Members.Any(m => $"mon.{m.Name}" == entity);
@@ -122,8 +132,10 @@ internal static partial class KeyRevocationHandler
     }
 
     /// <summary>Lists the volumes that a client has open, with their hosts. Returns null if there are none.</summary>
-    public static string? ListOpenVolumes(Draft draft, string entity)
+    /// <param name="isAffected">Selects the volumes to list; by default, all.</param>
+    public static string? ListOpenVolumes(Draft draft, string entity, Func<VolumeKey, bool>? isAffected = null)
     {
+        isAffected ??= static _ => true;
         CatalogView view = new(draft.Map, draft.Volumes);
 
         // During an upgrade, a writer of an older release has only its lock, and the catalog may not have been loaded yet.
@@ -132,13 +144,13 @@ internal static partial class KeyRevocationHandler
             from writer in state.Writers
             where draft.FeatureLevel >= FeatureGates.HostGrants && writer.Entity == entity && !writer.HasHandle
             let key = VolumeKey.FromNamespace(state.Id)
-            where key is not null
+            where key is not null && isAffected(key.Value)
             let volume = draft.Volumes.Find(key.Value)
             select $"{(volume is null ? $"a volume of {view.GetPoolName(state.Id.Pool)}" : view.GetPath(volume))} on {writer.Host}";
         string[] open =
         [
             .. draft.Volumes.Sessions.Where(s => s.Key.Entity == entity).SelectMany(static s => s.Value).Distinct()
-                .Select(key => draft.Volumes.Find(key)!)
+                .Where(isAffected).Select(key => draft.Volumes.Find(key)!)
                 .SelectMany(v => v.LiveHandles.Where(h => h.Entity == entity).Select(h => $"{view.GetPath(v)} on {h.Client.Host}"))
                 .Concat(withoutHandle).Distinct(),
         ];

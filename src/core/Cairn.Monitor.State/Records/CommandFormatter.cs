@@ -85,7 +85,7 @@ public static partial class CommandFormatter
             $"config set {command.ConfigSet.Section} {command.ConfigSet.Name} {UrlSecrets.Mask(command.ConfigSet.Value)}",
         Action.ConfigRemove => $"config rm {command.ConfigRemove.Section} {command.ConfigRemove.Name}",
         Action.AuthAdd => $"auth add {command.AuthAdd.Entity}{FormatCaps(command.AuthAdd.Caps)}",
-        Action.AuthCaps => $"auth caps {command.AuthCaps.Entity}{FormatCaps(command.AuthCaps.Caps)}",
+        Action.AuthCaps when command.AuthCaps is var set => $"auth caps {set.Entity}{FormatCaps(set.Caps)}{FormatConfirmFlag(set.Confirm)}",
         Action.HostGrant => FormatHostGrant(command.HostGrant),
         Action.AuthRemove => $"auth rm {command.AuthRemove.Entity}{FormatConfirmFlag(command.AuthRemove.Confirm)}",
         Action.AuthIssue when command.AuthIssue is var issue => FormatIssue(issue.Certificate?.Entity, issue.KeepExisting, issue.Confirm),
