@@ -115,6 +115,8 @@ public sealed class KeyTests
         using GrpcChannel channel = GrpcChannelFactory.Create(config.MonitorHosts[0], web.Identity, EntityType.Monitor);
         using AsyncServerStreamingCall<MapUpdate> maps = new MonitorService.MonitorServiceClient(channel).SubscribeMaps(new());
         await maps.ResponseStream.MoveNext();
+        ProcessResult unwritable = await cluster.TryCairnAsync("auth", "issue", "client.web", "--output-dir", "/proc");
+        ErrorAssert.Mentions(unwritable.Error, "no certificate was issued");
         ErrorAssert.Mentions(await cluster.CairnAsync("auth", "issue", "client.web"), "revoked all", "client.web --keep-old");
         // If the write was delayed in transit, only a serving PG could determine that it is not a resend.
         CairnException failed = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Hang.Limit));

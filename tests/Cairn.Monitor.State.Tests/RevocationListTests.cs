@@ -280,6 +280,33 @@ public sealed class RevocationListTests
         return _world.Apply(new Change { OsdBooted = boot })[0];
     }
 
+    [Fact]
+    public void Removing_a_client_that_has_no_capabilities_also_revokes_its_certificates_and_tokens()
+    {
+        CreateToken(keepsOld: true);
+        uint issued = _world.Map.GetNextCertGeneration(Web);
+
+        _world.Command(new Command { AuthRemove = new() { Entity = Web } });
+
+        Assert.True(_world.Map.Revocations.IsRevoked(Web, issued));
+        Assert.Equal(ErrorCode.TokenInvalid, Redeem(Web).Code);
+    }
+
+    [Fact]
+    public void A_client_that_is_not_an_administrator_cannot_use_up_the_join_tokens()
+    {
+        ChangeResult Create(string by, int number)
+        {
+            ByteString hash = ByteString.CopyFromUtf8($"{number:d32}");
+            JoinTokenEntry token = new() { TokenHash = hash, Entity = Web, KeepExisting = true, CreatedBy = by };
+            return _world.Command(new Command { AuthCreateToken = new() { Token = token, DurationMs = 60_000 } });
+        }
+
+        Assert.Contains(Enumerable.Range(0, 1000), i => Create("client.host1", i).Code == ErrorCode.LimitExceeded);
+        Assert.Equal(CommandStatus.Ok, Create("client.host2", 1000).Status);
+        Assert.All(Enumerable.Range(2000, 500), i => Assert.Equal(CommandStatus.Ok, Create(ClientCaps.Administrator, i).Status));
+    }
+
     private void CreateToken(bool keepsOld, string by = "", string via = "") => _world.Command(new Command
     {
         AuthCreateToken = new()

@@ -54,6 +54,60 @@ public sealed class OpenVolumeRevocationTests
     }
 
     [Fact]
+    public void An_open_clone_needs_its_parent_and_both_pool_names()
+    {
+        CatalogWorld world = new();
+        Caller host = world.AddClient("host1", "profile volumes pool=vms, profile volumes-read-only pool=gold");
+        Capabilities vmsOnly = new() { Mon = "profile volumes pool=vms", Osd = "profile volumes pool=vms" };
+        Command Rename(string pool, bool confirm = false) => new() { PoolRename = new() { Name = pool, NewName = "x", Confirm = confirm } };
+        CatalogWorld.Ok(world.Create("gold/base"));
+        CatalogWorld.Ok(world.Snapshot("gold/base", "s"));
+        CatalogWorld.Ok(world.Clone("gold/base", "s", "db"));
+        CatalogWorld.Ok(world.Open("db", host));
+
+        Command[] commands = [new() { AuthCaps = new() { Entity = host.Entity, Caps = vmsOnly } }, Rename("gold"), Rename("vms")];
+        foreach (Command command in commands)
+        {
+            ChangeResult refusal = world.World.Command(command);
+            ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "vms/db on host1");
+        }
+
+        CatalogWorld.Ok(world.World.Command(Rename("vms", confirm: true)));
+    }
+
+    [Fact]
+    public void Adding_the_administrator_does_not_replace_its_implicit_capabilities()
+    {
+        World world = new CatalogWorld().World;
+        AuthAdd add = new() { Entity = Caller.Admin.Entity, Caps = new() { Mon = "allow *", Osd = "allow r" } };
+        Assert.Equal(CommandStatus.Exists, world.Command(new Command { AuthAdd = add }).Status);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_old_CA_is_not_removed_while_a_client_with_an_open_volume_depends_on_it(bool renews)
+    {
+        CatalogWorld world = new();
+        Caller host = world.AddClient("host1", "profile volumes pool=vms");
+        (ByteString old, ByteString next) = (ByteString.CopyFrom(1), ByteString.CopyFrom(2));
+        CertificateRecord IssuedBy(ulong ca) => new() { Entity = host.Entity, KeyId = 7, IssuerKeyId = ca, ExpiresUnixMs = long.MaxValue };
+        ChangeResult Trust(TrustedCaList list, bool confirm = false) => world.World.Command(
+            new Command { AuthSetTrustedCas = new() { TrustedCas = list, CurrentKeyId = list.Current[0], Confirm = confirm } });
+        CatalogWorld.Ok(world.World.Command(new Command { AuthIssue = new() { Certificate = IssuedBy(1) } }));
+        CatalogWorld.Ok(world.Create("db"));
+        CatalogWorld.Ok(world.Open("db", host));
+        CatalogWorld.Ok(Trust(new() { Version = 1, Current = old, Next = next }));
+        CatalogWorld.Ok(Trust(new() { Version = 2, Current = next, Previous = old }));
+
+        ChangeResult refusal = Trust(new() { Version = 3, Current = next });
+
+        ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "vms/db on host1");
+        CatalogWorld.Ok(world.World.Command(new Command { AuthRenew = new() { Certificate = IssuedBy(renews ? 2ul : 1) } }));
+        CatalogWorld.Ok(Trust(new() { Version = 3, Current = next }, confirm: !renews));
+    }
+
+    [Fact]
     public void A_writer_of_an_older_release_counts_although_it_has_no_handle()
     {
         CatalogWorld world = new();

@@ -121,7 +121,7 @@ public sealed class AuthAdmin
             throw new AdminException(
                 ErrorCode.ConfirmationRequired,
                 $"cannot revoke {entity}: you would lock yourself out; pass --yes-i-really-mean-it to proceed, "
-                + $"or replace its certificates with 'cairn auth issue {entity}'");
+                + $"or replace its certificates with 'cairn auth issue {entity} --yes-i-really-mean-it'");
         }
 
         await WarnIfUnknownAsync(entity, cancellationToken);
@@ -129,7 +129,7 @@ public sealed class AuthAdmin
     }
 
     /// <summary>Performs the next of the three steps of a CA rotation, and sends a notice about what to do before the next.</summary>
-    /// <param name="confirm">Whether to proceed even if some daemons are not ready, and will be locked out.</param>
+    /// <param name="confirm">Whether to proceed even if daemons or volume clients are not ready, and will be locked out.</param>
     public Task<CommandOutcome> RotateCaAsync(bool confirm = false, CancellationToken cancellationToken = default) =>
         CaRotation.RunStepAsync(_monitors, abort: false, confirm, cancellationToken);
 

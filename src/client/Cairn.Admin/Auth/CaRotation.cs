@@ -19,8 +19,8 @@ namespace Cairn.Admin.Auth;
 
 /// <summary>
 /// Performs the next of the three steps of a CA rotation. Before a step that could lock a daemon out, it tests a
-/// connection to every daemon with the certificates that apply after the step. Clients cannot be checked, so the administrator decides how
-/// long to wait between steps.
+/// connection to every daemon with the certificates that apply after the step. The monitors check the clients that have volumes open; for
+/// the others, the administrator decides how long to wait between steps.
 /// </summary>
 internal static class CaRotation
 {
@@ -52,7 +52,8 @@ internal static class CaRotation
             _ => AddNextCa(monitors, existing),
         };
         wanted.Version = existing.Version + 1;
-        AuthSetTrustedCas command = new() { TrustedCas = wanted, Abort = abort };
+        ulong issuer = Credential.GetKeyId(TrustedCas.From(wanted).Current.PublicKey);
+        AuthSetTrustedCas command = new() { TrustedCas = wanted, Abort = abort, CurrentKeyId = issuer, Confirm = confirm };
         if (existing is { Next.IsEmpty: true, Previous.IsEmpty: true })
         {
             using ClusterCa current = ClusterCa.Open(monitors.Config.TlsDirectory, monitors.Identity.TrustedCas.Current);

@@ -37,8 +37,11 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
             monitors.ThrowIfActingForUser("use the CA key");
         }
 
+        TrustedCas trustedCas = TrustedCas.Read(options.TlsDirectory);
+        using FileStream exclusive = Lock(target);
+
         // Signing with the CA key would bypass the capabilities of a gateway's user.
-        bool? revokedLocally = monitors.User is null ? await TryIssueLocallyAsync(options.TlsDirectory, target, cancellationToken) : null;
+        bool? revokedLocally = monitors.User is null ? await TryIssueLocallyAsync(trustedCas, target, cancellationToken) : null;
         if (revokedLocally is null)
         {
             Token token = await JoinTokens.CreateAsync(monitors, request, TokenLifetime, cancellationToken, isIssue: true);
@@ -48,11 +51,25 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         return new IssuedCertificate($"{request.Entity}", target, revokedLocally ?? !request.KeepOld, IsNew: true);
     }
 
-    /// <returns>Whether the previous certificates were revoked, or null if the key of the current CA is not on this host.</returns>
-    private async Task<bool?> TryIssueLocallyAsync(string tlsDirectory, string target, CancellationToken cancellationToken)
+    /// <summary>Proves that the directory is writable before anything is revoked, and keeps two issuers from mixing their files.</summary>
+    private FileStream Lock(string directory)
     {
-        EntityName entity = request.Entity;
-        TrustedCas trustedCas = TrustedCas.Read(tlsDirectory);
+        try
+        {
+            Directory.CreateDirectory(directory);
+            string path = Path.Combine(directory, $"{request.Entity}.lock");
+            return new FileStream(path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.None, bufferSize: 0, FileOptions.DeleteOnClose);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new AdminException(ErrorCode.IoError, $"no certificate was issued: cannot write to {directory}: {e.Message}", e);
+        }
+    }
+
+    /// <returns>Whether the previous certificates were revoked, or null if the key of the current CA is not on this host.</returns>
+    private async Task<bool?> TryIssueLocallyAsync(TrustedCas trustedCas, string target, CancellationToken cancellationToken)
+    {
+        (EntityName entity, string tlsDirectory) = (request.Entity, options.TlsDirectory);
         using ClusterCa? ca = options.Offline ? ClusterCa.Open(tlsDirectory) : TryOpenCa(tlsDirectory, trustedCas.Current);
         if (ca is null)
         {
@@ -72,7 +89,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
                 generation = replies.Select(static r => r.Epoch).Append(generation).Max();
                 monitors.Notify("the monitors are unavailable; if they reject the new certificate as revoked, run this command again");
             }
-            else if (await TryRegisterAsync(asCa, ca, holder, target, cancellationToken) is { } registered)
+            else if (await TryRegisterAsync(asCa, ca, holder, cancellationToken) is { } registered)
             {
                 (generation, hasRevoked) = registered;
             }
@@ -91,7 +108,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
     /// <summary>Registers the new certificate with the monitors, which revoke the previous ones unless they are kept.</summary>
     /// <returns>Null if the cluster now uses another CA.</returns>
     private async Task<(uint Generation, bool HasRevoked)?> TryRegisterAsync(
-        MonitorConnection asCa, ClusterCa ca, Credential holder, string target, CancellationToken cancellationToken)
+        MonitorConnection asCa, ClusterCa ca, Credential holder, CancellationToken cancellationToken)
     {
         try
         {
@@ -101,7 +118,6 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
                 return null;
             }
 
-            Directory.CreateDirectory(target); // If the directory cannot be created, fail before anything is revoked.
             AuthIssue issue =
                 new() { Certificate = ca.Describe(holder, monitors.Time), KeepExisting = request.KeepOld, Confirm = request.Confirm };
             CommandResult result = await asCa.SubmitAsync(new() { AuthIssue = issue }, cancellationToken);

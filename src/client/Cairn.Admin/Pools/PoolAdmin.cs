@@ -64,8 +64,10 @@ public sealed class PoolAdmin
     }
 
     /// <summary>Renames a pool.</summary>
-    public Task<CommandOutcome> RenameAsync(string name, string newName, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { PoolRename = new() { Name = name, NewName = newName } }, cancellationToken);
+    /// <param name="confirm">Whether to proceed even if clients lose access to volumes that they have open.</param>
+    public Task<CommandOutcome> RenameAsync(
+        string name, string newName, bool confirm = false, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(new() { PoolRename = new() { Name = name, NewName = newName, Confirm = confirm } }, cancellationToken);
 
     /// <summary>Changes a pool setting.</summary>
     /// <param name="value">The new value. Sizes and durations can have units, such as 10GiB or 12h.</param>

@@ -70,7 +70,7 @@ internal static class AuthCommands
                     [$"renewed {directory}/ca.crt; copy it to every host, then restart the daemons one at a time"])),
         Define(
             "rotate-ca", "Perform the next step of the three-step online CA rotation. Requires the CA's private key.",
-            Confirm("Proceed even if some daemons are not ready. Those daemons will be locked out until they are issued new certificates."),
+            Confirm("Proceed even if daemons, or clients with open volumes, are not ready. They are locked out until they get new keys."),
             Flag("--abort", "Undo the latest step instead. After step 2, run this twice."),
             (cli, confirm, abort) => cli.ShowAsync(
                 abort ? cli.Admin.Auth.AbortCaRotationAsync(confirm, cli.Token) : cli.Admin.Auth.RotateCaAsync(confirm, cli.Token))),

@@ -23,7 +23,8 @@ internal static class PoolCommands
             (cli, name, again, confirm, force) => cli.ShowAsync(cli.Admin.Pools.RemoveAsync(name, again, confirm, force, cli.Token))),
         Define(
             "rename", "Rename a pool.", PoolName, Text("new-name", "New name of the pool."),
-            (cli, name, newName) => cli.ShowAsync(cli.Admin.Pools.RenameAsync(name, newName, cli.Token))),
+            Confirm("Proceed even if clients lose access to open volumes, because their capabilities have only the old name."),
+            (cli, name, newName, confirm) => cli.ShowAsync(cli.Admin.Pools.RenameAsync(name, newName, confirm, cli.Token))),
         Define(
             "set", "Change a pool setting.",
             PoolName, Text("setting", $"Pool setting: one of {string.Join(", ", PoolAdmin.SettingNames)}."),

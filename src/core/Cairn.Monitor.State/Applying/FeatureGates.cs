@@ -76,9 +76,9 @@ public static class FeatureGates
     public const uint ErasureCoding = FeatureLevel.ErasureCoding;
 
     /// <summary>
-    /// One command adds grants to the clients of several hosts, and removing a client unpublishes its volumes. Revoking the
-    /// administrator or a writer of an older release needs confirmation, as do capabilities that exclude an open volume. OSDs do not need
-    /// to support this level.
+    /// One command adds grants to the clients of several hosts, removing a client always revokes its keys and unpublishes its volumes,
+    /// hosts have a limit of join tokens, and more commands need confirmation if they could block open volumes (see
+    /// <see cref="Keys.OpenVolumeGuard"/>). OSDs do not need to support this level.
     /// </summary>
     public const uint HostGrants = FeatureLevel.HostGrants;
 

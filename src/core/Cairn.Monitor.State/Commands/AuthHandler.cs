@@ -26,9 +26,10 @@ internal static partial class AuthHandler
             return refusal;
         }
 
-        if (draft.Map.Auth.TryGetValue(command.Entity, out ClientCaps? existing))
+        if (draft.Map.Auth.ContainsKey(command.Entity)
+            || (command.Entity == ClientCaps.Administrator && draft.FeatureLevel >= FeatureGates.HostGrants))
         {
-            return existing == requested
+            return ClientCaps.Get(draft.Map, command.Entity) == requested
                 ? ChangeResult.Ok($"{command.Entity} already exists")
                 : ChangeResult.Exists($"{command.Entity} already exists with different capabilities; use 'cairn auth caps' to change them");
         }
@@ -116,7 +117,7 @@ internal static partial class AuthHandler
         }
 
         if (draft.FeatureLevel >= FeatureGates.Administration && !command.Confirm
-            && KeyRevocationHandler.ListOpenVolumes(draft, command.Entity) is { } open)
+            && OpenVolumeGuard.List(draft, (client, _) => client == command.Entity) is { } open)
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
@@ -133,9 +134,12 @@ internal static partial class AuthHandler
         }
 
         draft.Map = draft.Map with { Auth = draft.Map.Auth.Remove(command.Entity) };
-        return ChangeResult.Ok(
-            found ? $"removed {command.Entity}{unpublished.Message}{KeyRevocationHandler.RevokeOnRemoval(draft, command.Entity)}"
-                : $"{command.Entity} does not exist");
+
+        // Certificates and tokens can exist without capabilities, and would get those of a later client with this name.
+        string note = found || draft.FeatureLevel >= FeatureGates.HostGrants
+            ? unpublished.Message + KeyRevocationHandler.RevokeOnRemoval(draft, command.Entity)
+            : "";
+        return ChangeResult.Ok(found ? $"removed {command.Entity}{note}" : $"{command.Entity} does not exist{note}");
     }
 
     private static ChangeResult? Validate(Draft draft, string entity, ClientCaps caps)
@@ -196,27 +200,9 @@ internal static partial class AuthHandler
             : null;
     }
 
-    /// <summary>Capabilities are replaced as a whole, so adding a grant can easily drop one that is in use.</summary>
-    private static ChangeResult? CheckOpenVolumes(Draft draft, string entity, ClientCaps requested)
-    {
-        bool[] GetAccess(ClientCaps caps, VolumeKey volume)
-        {
-            (MonCaps mon, OsdCaps osd, string pool) = (MonCaps.Parse(caps.Mon), OsdCaps.Parse(caps.Osd), draft.Map.Pools[volume.Pool].Name);
-            bool isPublished = draft.Map.Namespaces.GetValueOrDefault(volume.Namespace)?.FindPublication(entity) is not null;
-            VolumeAccess access = isPublished && mon.Has(Role.VolumeHost) ? VolumeAccess.Use : mon.GetVolumeAccess(pool, volume.Id);
-            bool Allows(Access needed) => (isPublished && osd.IsVolumeHost) || osd.Allows(needed, pool, volume.Namespace.Name, null);
-            return [access >= VolumeAccess.Read, access >= VolumeAccess.Use, Allows(Access.Read), Allows(Access.Write)];
-        }
-
-        bool LosesAccess(VolumeKey volume) => draft.Map.Pools.ContainsKey(volume.Pool)
-            && GetAccess(ClientCaps.Get(draft.Map, entity), volume).Zip(GetAccess(requested, volume)).Contains((true, false));
-        return draft.FeatureLevel >= FeatureGates.HostGrants && KeyRevocationHandler.ListOpenVolumes(draft, entity, LosesAccess) is { } open
-            ? ChangeResult.Refused(
-                ErrorCode.ConfirmationRequired,
-                $"{entity} would lose access to volumes that it has open ({open}), because these capabilities replace all of its "
-                + $"current ones (see 'cairn auth get {entity}'); close the volumes, or pass --yes-i-really-mean-it")
-            : null;
-    }
+    private static ChangeResult? CheckOpenVolumes(Draft draft, string entity, ClientCaps requested) => OpenVolumeGuard.CheckAccess(
+        draft, draft.Map with { Auth = draft.Map.Auth.SetItem(entity, requested) },
+        $"these capabilities replace all current ones (see 'cairn auth get {entity}')");
 
     private static ChangeResult? CheckCount(int clients) => clients > MaxClients
         ? ChangeResult.Refused(ErrorCode.LimitExceeded, $"cannot add another client: the limit of {MaxClients} clients has been reached")

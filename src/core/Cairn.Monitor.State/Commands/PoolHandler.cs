@@ -3,6 +3,7 @@ using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Keys;
 
 namespace Cairn.Monitor.State.Commands;
 
@@ -68,7 +69,14 @@ internal static class PoolHandler
             return ChangeResult.Exists(ErrorCode.PoolExists, $"pool '{command.NewName}' already exists");
         }
 
-        draft.SetPool(pool with { Name = command.NewName, LastChange = draft.NextEpoch });
+        Pool renamed = pool with { Name = command.NewName, LastChange = draft.NextEpoch };
+        OsdMap next = draft.Map with { Pools = draft.Map.Pools.SetItem(pool.Id, renamed) };
+        if (!command.Confirm && OpenVolumeGuard.CheckAccess(draft, next, "capabilities still refer to the old name") is { } refusal)
+        {
+            return refusal;
+        }
+
+        draft.SetPool(renamed);
         string[] clients = [.. draft.Map.Auth.Where(c => $"{c.Value.Mon} {c.Value.Osd}".Split([' ', ',', ';', '='])
             .Intersect([command.Name, command.NewName]).Any()).Select(static c => c.Key)];
         string warning = clients.Length == 0 ? ""

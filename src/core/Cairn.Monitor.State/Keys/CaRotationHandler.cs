@@ -62,6 +62,18 @@ internal static class CaRotationHandler
                 ErrorCode.Refused, "the requested change is not the next step of the CA rotation; run 'cairn auth rotate-ca' to continue");
         }
 
+        bool IsLockedOut(CertificateRecord c) => c.IssuerKeyId != 0 && c.IssuerKeyId != command.CurrentKeyId
+            && c.ExpiresUnixMs > draft.ClockMs && !draft.Map.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId);
+        if (draft.FeatureLevel >= FeatureGates.HostGrants && command is { Confirm: false, CurrentKeyId: not 0 }
+            && requested is { Next.IsEmpty: true, Previous.IsEmpty: true }
+            && OpenVolumeGuard.List(draft, (client, _) => draft.Certificates.Of(client).Any(IsLockedOut)) is { } open)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"I/O to open volumes may block ({open}), because their clients have certificates that still need renewal; "
+                + "renew or revoke those (see 'cairn auth ls'), or pass --yes-i-really-mean-it");
+        }
+
         draft.Map = draft.Map with { Revocations = draft.Map.Revocations with { TrustedCas = requested.Clone() } };
         return ChangeResult.Ok(message);
     }

@@ -13,6 +13,10 @@ namespace Cairn.Monitor.State.Keys;
 internal static class JoinTokenHandler
 {
     private const int MaxUnusedTokens = 1000;
+
+    /// <summary>The share of a creator that is not an administrator, so that a compromised host cannot use up all tokens.</summary>
+    private const int MaxUnusedTokensPerCreator = 100;
+
     private const int HashBytes = 32;
     private const int MaxHosts = 16;
     private const int MaxHostLength = 253;
@@ -36,18 +40,11 @@ internal static class JoinTokenHandler
         }
 
         ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(requested.Entity) ?? KeyRevocationHandler.CheckFeatureSupport(draft)
-            ?? (requested.KeepExisting ? null : KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm));
+            ?? (requested.KeepExisting ? null : KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm))
+            ?? CheckRoom(draft, requested.CreatedBy);
         if (refusal is not null)
         {
             return refusal;
-        }
-
-        if (draft.Map.Revocations.JoinTokens.Length >= MaxUnusedTokens)
-        {
-            return ChangeResult.Refused(
-                ErrorCode.LimitExceeded,
-                $"cannot create another join token: the limit of {MaxUnusedTokens} unused tokens has been reached; "
-                + "wait for existing tokens to be used or to expire");
         }
 
         if (draft.Map.Revocations.JoinTokens.Any(i => i.TokenHash == requested.TokenHash))
@@ -141,6 +138,20 @@ internal static class JoinTokenHandler
         return caps.Allows(Access.All) || caps.CanIssueVolumeHost(token.Entity, ClientCaps.Get(map, token.Entity))
             || (caps.Has(Role.OsdHost) && KeyRevocationHandler.ParseOsdEntity(token.Entity) is { } id && map.GetOsd(id) is { } osd
                 && osd.UpFrom < osd.CreatedIn);
+    }
+
+    private static ChangeResult? CheckRoom(Draft draft, string creator)
+    {
+        bool hasShare = draft.FeatureLevel >= FeatureGates.HostGrants && creator.StartsWith("client.", StringComparison.Ordinal)
+            && !MonCaps.Parse(ClientCaps.Get(draft.Map, creator).Mon).Allows(Access.All);
+        var tokens = draft.Map.Revocations.JoinTokens;
+        int? reached = tokens.Length >= MaxUnusedTokens ? MaxUnusedTokens
+            : hasShare && tokens.Count(t => t.CreatedBy == creator) >= MaxUnusedTokensPerCreator ? MaxUnusedTokensPerCreator
+            : null;
+        return reached is null ? null : ChangeResult.Refused(
+            ErrorCode.LimitExceeded,
+            $"cannot create another join token: the limit of {reached} unused tokens has been reached; "
+            + "wait for existing tokens to be used or to expire");
     }
 
     private static bool IsValidHost(string host) => host.Length is > 0 and <= MaxHostLength

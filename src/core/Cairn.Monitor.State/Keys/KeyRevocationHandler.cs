@@ -6,7 +6,6 @@ using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Daemons;
 using Cairn.Monitor.State.Namespaces;
-using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Keys;
@@ -102,7 +101,7 @@ internal static partial class KeyRevocationHandler
         }
 
         // Handles exist only from FeatureGates.VolumeCatalog on, so older entries are applied as before.
-        if (!isConfirmed && ListOpenVolumes(draft, entity) is { } open)
+        if (!isConfirmed && OpenVolumeGuard.List(draft, (client, _) => client == entity) is { } open)
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
@@ -129,32 +128,6 @@ internal static partial class KeyRevocationHandler
                 $"{entity} would be disconnected immediately and stay down until it is restarted with a new certificate; pass "
                 + $"--yes-i-really-mean-it to confirm, or keep the old certificate valid with 'cairn auth issue {entity} --keep-old'")
             : null;
-    }
-
-    /// <summary>Lists the volumes that a client has open, with their hosts. Returns null if there are none.</summary>
-    /// <param name="isAffected">Selects the volumes to list; by default, all.</param>
-    public static string? ListOpenVolumes(Draft draft, string entity, Func<VolumeKey, bool>? isAffected = null)
-    {
-        isAffected ??= static _ => true;
-        CatalogView view = new(draft.Map, draft.Volumes);
-
-        // During an upgrade, a writer of an older release has only its lock, and the catalog may not have been loaded yet.
-        IEnumerable<string> withoutHandle =
-            from state in draft.Map.Namespaces.Values
-            from writer in state.Writers
-            where draft.FeatureLevel >= FeatureGates.HostGrants && writer.Entity == entity && !writer.HasHandle
-            let key = VolumeKey.FromNamespace(state.Id)
-            where key is not null && isAffected(key.Value)
-            let volume = draft.Volumes.Find(key.Value)
-            select $"{(volume is null ? $"a volume of {view.GetPoolName(state.Id.Pool)}" : view.GetPath(volume))} on {writer.Host}";
-        string[] open =
-        [
-            .. draft.Volumes.Sessions.Where(s => s.Key.Entity == entity).SelectMany(static s => s.Value).Distinct()
-                .Where(isAffected).Select(key => draft.Volumes.Find(key)!)
-                .SelectMany(v => v.LiveHandles.Where(h => h.Entity == entity).Select(h => $"{view.GetPath(v)} on {h.Client.Host}"))
-                .Concat(withoutHandle).Distinct(),
-        ];
-        return open.Length == 0 ? null : CatalogView.FormatList(open, open.Length);
     }
 
     /// <summary>Returns the reason why an OSD cannot boot, or null. An OSD that would accept revoked certificates must not serve.</summary>

@@ -60,7 +60,7 @@ public static partial class CommandFormatter
             + $"{(pool.Autoscale ? "" : $" --pg-num {pool.PgNum}")}{FormatForceFlag(pool.Force)}",
         Action.PoolRemove => $"pool rm {command.PoolRemove.Name} {command.PoolRemove.ConfirmName}"
             + FormatConfirmFlag(command.PoolRemove.Confirm) + FormatForceFlag(command.PoolRemove.Force),
-        Action.PoolRename => $"pool rename {command.PoolRename.Name} {command.PoolRename.NewName}",
+        Action.PoolRename when command.PoolRename is var pool => $"pool rename {pool.Name} {pool.NewName}{FormatConfirmFlag(pool.Confirm)}",
         Action.PoolSet when command.PoolSet is { AutoscalerReason.Length: > 0 } step =>
             $"pool set {step.Pool} {step.Variable} {step.Value} (autoscaler: {step.AutoscalerReason})",
         Action.PoolSet when command.PoolSet is var set => $"pool set {set.Pool} {set.Variable} {set.Value}{FormatForceFlag(set.Force)}",
@@ -99,7 +99,8 @@ public static partial class CommandFormatter
             $"auth token {create.Token?.Entity}{FormatDuration(create.DurationMs)}"
                 + $"{(create.Token?.KeepExisting == true ? " --keep-old" : "")}{FormatConfirmFlag(create.Confirm)}",
         Action.AuthRedeemToken => $"auth join (as {command.AuthRedeemToken.Entity})",
-        Action.AuthSetTrustedCas => command.AuthSetTrustedCas.Abort ? "auth rotate-ca --abort" : "auth rotate-ca",
+        Action.AuthSetTrustedCas when command.AuthSetTrustedCas is var step =>
+            $"auth rotate-ca{(step.Abort ? " --abort" : "")}{FormatConfirmFlag(step.Confirm)}",
         Action.MonAdd => $"mon {(command.MonAdd.IsMove ? "replace" : "add")} {command.MonAdd.Name} {command.MonAdd.Address}",
         Action.MonRemove => $"mon rm {command.MonRemove.Name}",
         _ => FormatNamespaceCommand(command, map) ?? CrushCommandFormatter.Format(command) ?? $"{command.ActionCase}",
