@@ -123,6 +123,13 @@ public sealed class OpenVolumeRevocationTests
         world.World.State = world.World.State with { Volumes = VolumeCatalog.Empty };
         refusal = world.World.Command(new Command { AuthRevoke = new() { Entity = host.Entity } });
         ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "a volume of vms on host1");
+
+        // While OSDs run the older release, there is no catalog at all.
+        CatalogWorld upgrading = new(World.WithOsds(3, featureLevel: FeatureGates.Operations, logFeatureLevel: FeatureGates.Latest));
+        upgrading.World.CreatePool("vms");
+        CatalogWorld.Ok(upgrading.Acquire(new VolumeKey(CatalogWorld.Vms, "1"), Caller.Admin, openedVersion: null));
+        refusal = upgrading.RemovePool("vms");
+        ErrorAssert.Is(ErrorCode.VolumeInUse, refusal.Code, refusal.Message, "a volume of vms on console");
     }
 
     [Fact]

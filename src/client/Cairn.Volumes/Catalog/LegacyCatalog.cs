@@ -73,13 +73,23 @@ internal static class LegacyCatalog
             ?? throw new VolumeNotFoundException(
                 $"volume '{target.Name}' does not exist in pool '{client.OpenPool(target.Pool).PoolName}'");
         VolumeDescription description = new() { Pool = target.Pool, Record = volume.Record, Damage = volume.Record.Damage };
-        description.Snapshots.AddRange(
-            ObjectNames.GetContext(client.OpenPool(target.Pool), volume.Record.Id).GetSnapshots().Select(s => new SnapshotDescription
-            {
-                Id = (ulong)s.Id,
-                Name = volume.Snapshots.FirstOrDefault(r => r.Snapshot == (ulong)s.Id)?.Name ?? "",
-                CreatedUnixMs = s.Created.ToUnixTimeMilliseconds(),
-            }));
+        PoolContext objects = ObjectNames.GetContext(client.OpenPool(target.Pool), volume.Record.Id);
+        description.Snapshots.AddRange(objects.GetSnapshots().Select(s => new SnapshotDescription
+        {
+            Id = (ulong)s.Id,
+            Name = volume.Snapshots.FirstOrDefault(r => r.Snapshot == (ulong)s.Id)?.Name ?? "",
+            CreatedUnixMs = s.Created.ToUnixTimeMilliseconds(),
+        }));
+
+        // Only the writers are known, by their locks.
+        description.Handles.AddRange(objects.GetLock().Owners.Select(static o => new VolumeHandle
+        {
+            Entity = o.Entity,
+            Client = new VolumeClientInfo { Id = o.ClientId, Host = o.Host, Process = "unknown" },
+            Writable = true,
+            Endpoint = o.Endpoint,
+            SinceUnixMs = o.Since.ToUnixTimeMilliseconds(),
+        }));
 
         // Any client of the clone's pool could have forged the record, so a parent in another pool must list the clone as its child. A
         // clone cannot be opened if an ancestor that it needs is omitted.

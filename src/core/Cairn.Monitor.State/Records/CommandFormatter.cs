@@ -99,12 +99,14 @@ public static partial class CommandFormatter
             $"auth token {create.Token?.Entity}{FormatDuration(create.DurationMs)}"
                 + $"{(create.Token?.KeepExisting == true ? " --keep-old" : "")}{FormatConfirmFlag(create.Confirm)}",
         Action.AuthRedeemToken => $"auth join (as {command.AuthRedeemToken.Entity})",
-        Action.AuthSetTrustedCas when command.AuthSetTrustedCas is var step =>
-            $"auth rotate-ca{(step.Abort ? " --abort" : "")}{FormatConfirmFlag(step.Confirm)}",
+        Action.AuthSetTrustedCas => FormatRotation(command.AuthSetTrustedCas),
         Action.MonAdd => $"mon {(command.MonAdd.IsMove ? "replace" : "add")} {command.MonAdd.Name} {command.MonAdd.Address}",
         Action.MonRemove => $"mon rm {command.MonRemove.Name}",
         _ => FormatNamespaceCommand(command, map) ?? CrushCommandFormatter.Format(command) ?? $"{command.ActionCase}",
     };
+
+    private static string FormatRotation(AuthSetTrustedCas step) =>
+        $"auth rotate-ca{(step.Abort ? " --abort" : "")}{FormatConfirmFlag(step.Confirm)}";
 
     // The pools come first, because a long list of hosts is truncated.
     private static string FormatHostGrant(HostGrant grant) => grant.Add

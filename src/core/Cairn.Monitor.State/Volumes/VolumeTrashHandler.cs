@@ -4,6 +4,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Keys;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -159,6 +160,12 @@ internal static class VolumeTrashHandler
             open.Length == 0 || command.Force ? null
                 : $"cannot {action}: volumes are open: {CatalogView.FormatList(users, open.Length)}; close them, "
                     + "or use --force to delete them and all other data in the pool",
+            ErrorCode.VolumeInUse);
+
+        // During an upgrade, there are writers but no catalog yet.
+        VolumeRefusedException.ThrowIf(
+            command.Force || OpenVolumeGuard.List(draft, (_, key) => key.Pool == pool.Id) is not { } written ? null
+                : $"cannot {action}: volumes are open: {written}; close them, or use --force to delete them and all other data in the pool",
             ErrorCode.VolumeInUse);
         VolumeRefusedException.ThrowIf(
             catalog.Volumes.IsEmpty || command.Confirm || command.Force ? null
