@@ -417,6 +417,59 @@ public sealed class SnapshotTests
         Assert.Equal([new StoredRange(0, 200), new(500, 10), new(800, 200)], MapData(ObjectId.Head));
     }
 
+    /// <summary>The cost of a write grows with the square of its ranges. With 20,000, an OSD got stuck and exited.</summary>
+    [Fact]
+    public void Rolling_back_many_small_changes_writes_a_bounded_number_of_ranges()
+    {
+        const int Changes = 3000, Stride = 8;
+        _cluster.Write("a", new string('.', Changes * Stride));
+        ulong first = _cluster.CreateSnapshot();
+        foreach (int[] batch in Enumerable.Range(0, Changes).Chunk(500))
+        {
+            _cluster.Execute("a", [.. batch.Select(i => new WriteOp((ulong)(i * Stride), "x"u8.ToArray()))]);
+        }
+
+        ulong second = _cluster.CreateSnapshot();
+
+        Assert.Equal(OpStatus.Ok, _cluster.Execute("a", new RollbackOp(first)).Status);
+
+        Assert.InRange(_cluster.Primary.LargestTransaction, 1, ObjectLimits.MaxSteps);
+        Assert.Equal(ReadAt(first), _cluster.Read("a"));
+        Assert.Equal(Changes, ReadAt(second).Count('x'));
+    }
+
+    /// <summary>A read of a fragmented clone takes milliseconds of CPU time, and an OSD exits if one step takes too long.</summary>
+    [Fact]
+    public void The_many_reads_of_one_operation_are_not_started_at_once()
+    {
+        _cluster.Write("a", new string('.', 1000));
+        int started = 0;
+        (_cluster.Primary.ReadLatencyMs, _cluster.Primary.OnRead) = (1000, _ => started++);
+
+        ulong sequence = _cluster.Submit("a", [.. Enumerable.Range(0, 100).Select(static i => new ReadOp((ulong)i * 2, 1))]);
+
+        _cluster.RunFor(1500);
+        Assert.InRange(started, 1, 32);
+        _cluster.RunFor(10_000);
+        Assert.Equal(100, _cluster.FindReply(sequence)!.Results.Count(static r => r.Data.Span is [(byte)'.']));
+    }
+
+    [Fact]
+    public void Coarsening_closes_only_the_narrowest_gaps()
+    {
+        StoredRange[] ranges = [new(0, 1), new(10_000, 1), new(1_000_000, 1), new(1_020_000, 1)];
+        Assert.Equal(ranges, StoredRange.Coarsen(ranges, 4));
+        Assert.Equal([new(0, 10_001), ranges[2], ranges[3]], StoredRange.Coarsen(ranges, 3));
+        Assert.Equal([new StoredRange(0, 1_020_001)], StoredRange.Coarsen(ranges, 1));
+    }
+
+    [Fact]
+    public void An_operation_lists_extents_only_once()
+    {
+        _cluster.Write("a", "one");
+        Assert.Equal(OpStatus.TooLarge, _cluster.Execute("a", new ListChangedExtentsOp(0, 0, 1), new ListExtentsOp(0, 1)).Status);
+    }
+
     /// <summary>
     /// Otherwise a reply from this OSD could be followed by a write that another OSD with an older map includes in the snapshot.
     /// </summary>

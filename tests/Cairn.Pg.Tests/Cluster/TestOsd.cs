@@ -47,6 +47,9 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
     /// <summary>The latency of each read.</summary>
     public long ReadLatencyMs { get; set; }
 
+    /// <summary>The most operations that one transaction has had.</summary>
+    public int LargestTransaction { get; private set; }
+
     /// <summary>The reservations that were requested and not released.</summary>
     public HashSet<(PgId Pg, ReservationKind Side)> Reserved { get; } = [];
 
@@ -211,6 +214,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
                 cluster.Send(Id, sendMessage.To, sendMessage.Message);
                 break;
             case PersistTransaction persistTransaction:
+                LargestTransaction = Math.Max(LargestTransaction, persistTransaction.Transaction.Ops.Count);
                 _unflushed.Enqueue(
                     (pg, persistTransaction.Token, Store.Submit(persistTransaction.Collection ?? pg, persistTransaction.Transaction)));
                 break;

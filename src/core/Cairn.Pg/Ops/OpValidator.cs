@@ -103,6 +103,12 @@ public static class OpValidator
             return new(OpStatus.TooLarge, $"the operation reads {pages} omap pages, which exceeds the limit of {MaxOmapPages}");
         }
 
+        // The cost of each listing follows the object's extents, however small the range.
+        if (op.Steps.Count > 1 && op.Steps.Count(static s => s is ListExtentsOp or ListChangedExtentsOp) > 1)
+        {
+            return new(OpStatus.TooLarge, "an operation can list extents only once");
+        }
+
         long payload = 0;
         long attributes = 0;
         for (int i = 0; i < op.Steps.Count; i++)

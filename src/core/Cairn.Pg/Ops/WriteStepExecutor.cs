@@ -141,15 +141,10 @@ internal static class WriteStepExecutor
             return null; // The object has not changed since the snapshot.
         }
 
-        ulong now = context.Object.Size;
-        StoredRange[] changed =
-        [
-            .. context.Object.ListChangedRanges(step.Snapshot).Where(r => r.Offset < then.Stat.Size)
-                .Select(r => new StoredRange(r.Offset, Math.Min(r.End, then.Stat.Size) - r.Offset)),
-            .. now < then.Stat.Size ? [new StoredRange(now, then.Stat.Size - now)] : Array.Empty<StoredRange>(),
-        ];
+        (IReadOnlyList<StoredRange> changed, IReadOnlyList<StoredRange> stored) = FindRangesToRestore(context.Object, step.Snapshot, then);
         IReadOnlyList<KeyValuePair<string, byte[]>> omap = context.Object.GetStoredOmap(then.Id, context.Limits.MaxOmapEntries + 1);
-        if (changed.Sum(static r => (long)r.Length) > context.Limits.MaxOperationBytes || omap.Count > context.Limits.MaxOmapEntries
+        long bytes = Math.Max(changed.Sum(static r => (long)r.Length), stored.Sum(static r => (long)r.Length));
+        if (bytes > context.Limits.MaxOperationBytes || omap.Count > context.Limits.MaxOmapEntries
             || omap.Sum(static e => StepValidator.GetAttributeBytes(e.Key, e.Value.Length)) > context.Limits.MaxAttributeBytes)
         {
             return new(
@@ -158,8 +153,7 @@ internal static class WriteStepExecutor
                 + "read it from the snapshot and write it back instead");
         }
 
-        StoredRange[] stored = [.. changed.SelectMany(r => context.Object.ListCloneAllocatedRanges(then.Id, r))];
-        IReadOnlyList<ReadOnlyMemory<byte>>? data = stored.Length > 0 ? context.ReadClone(then.Id, stored) : [];
+        IReadOnlyList<ReadOnlyMemory<byte>>? data = stored.Count > 0 ? context.ReadClone(then.Id, stored) : [];
         if (data is null)
         {
             return null;
@@ -171,7 +165,7 @@ internal static class WriteStepExecutor
             context.Object.Zero(range.Offset, range.Length); // This restores the holes.
         }
 
-        for (int i = 0; i < stored.Length; i++)
+        for (int i = 0; i < stored.Count; i++)
         {
             context.Object.Write(stored[i].Offset, data[i].ToArray()); // Copy it: the read buffer is only borrowed.
         }
@@ -189,6 +183,26 @@ internal static class WriteStepExecutor
         }
 
         return null;
+    }
+
+    /// <summary>
+    /// Finds the ranges that have changed since a snapshot, and the clone's data in them. Together they are no more than the steps of an
+    /// operation, because the cost of a write grows with the square of its ranges. Also restoring the bytes between them changes nothing.
+    /// </summary>
+    private static (IReadOnlyList<StoredRange> Changed, IReadOnlyList<StoredRange> Stored) FindRangesToRestore(
+        WorkingObject head, ulong snapshot, (ObjectId Id, ObjectStat Stat) clone)
+    {
+        const int MaxRanges = ObjectLimits.MaxSteps / 2;
+        ulong size = clone.Stat.Size;
+        IEnumerable<StoredRange> overwritten = head.ListChangedRanges(snapshot).Where(r => r.Offset < size)
+            .Select(r => new StoredRange(r.Offset, Math.Min(r.End, size) - r.Offset));
+        IReadOnlyList<StoredRange> changed =
+            StoredRange.Coarsen(head.Size < size ? overwritten.Append(new(head.Size, size - head.Size)) : overwritten, MaxRanges);
+        IReadOnlyList<StoredRange> allocated = changed.Count == 0 ? []
+            : head.ListCloneAllocatedRanges(clone.Id, new StoredRange(changed[0].Offset, changed[^1].End - changed[0].Offset));
+        IEnumerable<StoredRange> stored = changed.SelectMany(c => allocated.Where(a => a.Offset < c.End && c.Offset < a.End)
+            .Select(a => new StoredRange(Math.Max(a.Offset, c.Offset), Math.Min(a.End, c.End) - Math.Max(a.Offset, c.Offset))));
+        return (changed, StoredRange.Coarsen(stored, MaxRanges));
     }
 
     private static OpError? RemoveXattr(RemoveXattrOp step, OpContext context)

@@ -173,7 +173,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         {
             Progress++;
             _requests.FairQueue.BeginRound();
-            for (int done = 0; done < WorkPerRun && _queue.TryDequeue(out ShardWorkItem? work); done++)
+            for (int done = 0; done < WorkPerRun && _queue.TryDequeue(out ShardWorkItem? work); done++, Progress++)
             {
                 if (!_stopped || work is CallbackWorkItem)
                 {
