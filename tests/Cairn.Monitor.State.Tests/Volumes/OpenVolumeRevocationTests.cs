@@ -1,4 +1,5 @@
 using Cairn.Maps.Commands;
+using Cairn.Maps.Volumes;
 using Cairn.Maps.Wire;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Volumes;
@@ -73,6 +74,24 @@ public sealed class OpenVolumeRevocationTests
         }
 
         CatalogWorld.Ok(world.World.Command(Rename("vms", confirm: true)));
+    }
+
+    [Fact]
+    public void An_open_snapshot_from_before_a_clone_was_flattened_still_needs_the_parent()
+    {
+        CatalogWorld world = new();
+        Caller host = world.AddClient("host1", "profile volumes pool=vms, profile volumes-read-only pool=gold");
+        CatalogWorld.Ok(world.Create("gold/base"));
+        CatalogWorld.Ok(world.Snapshot("gold/base", "s"));
+        CatalogWorld.Ok(world.Clone("gold/base", "s", "db"));
+        CatalogWorld.Ok(world.Snapshot("db", "old"));
+        CatalogWorld.Ok(world.Begin("db", VolumeJobKind.Flatten));
+        CatalogWorld.Ok(world.Finish(world["db"]));
+        CatalogWorld.Ok(world.Open("db", host, writable: false, snapshot: "old"));
+
+        ChangeResult refusal = world.World.Command(new Command { PoolRename = new() { Name = "gold", NewName = "x" } });
+
+        ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "vms/db on host1");
     }
 
     [Fact]

@@ -62,7 +62,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new AdminException(ErrorCode.IoError, $"no certificate was issued: cannot write to {directory}: {e.Message}", e);
+            throw new AdminException(ErrorCode.IoError, $"no certificate was issued: cannot lock {directory}: {e.Message}", e);
         }
     }
 

@@ -43,8 +43,10 @@ internal static class OpenVolumeGuard
         bool Loses(string client, VolumeKey volume, Access needed) =>
             Allows(draft.Map, client, volume, needed) && !Allows(next, client, volume, needed);
         bool IsAffected(string client, VolumeKey key) => Loses(client, key, Access.Read) || Loses(client, key, Access.Read | Access.Write)
-            || (draft.Volumes.Find(key) is { } volume && view.GetAncestors(volume) is var ancestors
-                && ancestors.All.Take(ancestors.Needed).Any(parent => Loses(client, parent.Key, Access.Read)));
+            || (draft.Volumes.Find(key) is { } volume
+                && volume.LiveHandles.Where(h => h.Entity == client).Select(static h => h.Snapshot).DefaultIfEmpty()
+                    .Select(snapshot => view.GetAncestors(volume, snapshot)).SelectMany(static a => a.All.Take(a.Needed))
+                    .Any(parent => Loses(client, parent.Key, Access.Read)));
         return draft.FeatureLevel >= FeatureGates.HostGrants && List(draft, IsAffected) is { } open
             ? ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
