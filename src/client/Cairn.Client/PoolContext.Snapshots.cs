@@ -70,6 +70,9 @@ public sealed partial class PoolContext
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
     /// <inheritdoc cref="CreateAsync" path="/returns"/>
     /// <exception cref="SnapshotNotFoundException">The snapshot does not exist.</exception>
+    /// <exception cref="CairnException">
+    /// <see cref="CairnStatus.TooLarge"/>: too much has changed, or in more than about 2,000 separate places. Copy it from the snapshot.
+    /// </exception>
     /// <remarks>To be able to undo this, create a snapshot first.</remarks>
     public Task<ObjectVersion> RestoreAsync(string name, long snapshot, CancellationToken cancellationToken = default)
     {

@@ -49,20 +49,6 @@ public readonly record struct StoredRange(ulong Offset, ulong Length)
         return merged.Count <= MaxSmallGaps ? merged : Merge(merged, BlockBytes);
     }
 
-    /// <summary>Merges ranges across ever wider gaps, until no more than <paramref name="max"/> remain.</summary>
-    /// <param name="ranges">In ascending order.</param>
-    /// <param name="max">At least 1.</param>
-    public static IReadOnlyList<StoredRange> Coarsen(IEnumerable<StoredRange> ranges, int max)
-    {
-        List<StoredRange> merged = [.. ranges];
-        for (ulong minGap = BlockBytes; merged.Count > max; minGap *= 2)
-        {
-            merged = Merge(merged, minGap);
-        }
-
-        return merged;
-    }
-
     /// <param name="minGap">Ranges with fewer than this many bytes between them are merged.</param>
     private static List<StoredRange> Merge(List<StoredRange> ranges, ulong minGap)
     {

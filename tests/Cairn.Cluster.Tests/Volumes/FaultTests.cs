@@ -286,6 +286,43 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         Assert.Equal(new byte[4], read);
     }
 
+    /// <summary>An OSD restores an object in one operation only up to a number of ranges. The larger count exceeds it.</summary>
+    [Theory]
+    [InlineData(600)]
+    [InlineData(2100)]
+    public async Task Restoring_scattered_changes_in_a_large_object_keeps_its_holes(int blocks)
+    {
+        const int Block = 4096, Stride = 3 * Block, Size = 32 << 20;
+        await using CairnClient client = await volumes.Cluster.ConnectAsync();
+        VolumePool pool = await VolumePool.OpenAsync(client, "vms");
+        string name = (await pool.CreateAsync($"scattered{blocks}", Size, objectSize: Size)).Name;
+        async Task FillAsync(byte value)
+        {
+            await using Volume writer = await pool.OpenAsync(name);
+            byte[] data = [.. Enumerable.Repeat(value, Block)];
+            await Parallel.ForAsync(
+                0, blocks, new ParallelOptions { MaxDegreeOfParallelism = 32 }, async (i, _) => await writer.WriteAsync(i * Stride, data));
+        }
+
+        await FillAsync(1);
+        await pool.Snapshots.CreateAsync(name, "s");
+        await FillAsync(2);
+
+        await pool.Snapshots.RestoreAsync(name, "s");
+
+        await using Volume volume = await pool.OpenAsync(name, readOnly: true);
+        byte[] read = new byte[blocks * Stride];
+        await volume.ReadAsync(0, read);
+        Assert.True(Enumerable.Range(0, read.Length).All(at => read[at] == (at % Stride < Block ? 1 : 0)));
+        long allocated = 0;
+        await foreach (VolumeExtent extent in volume.MapAsync(0, Size))
+        {
+            allocated += extent.IsData ? extent.Length : 0;
+        }
+
+        Assert.Equal(blocks * Block, allocated);
+    }
+
     [Fact]
     public async Task A_full_pool_blocks_writes_instead_of_failing_them()
     {

@@ -455,15 +455,6 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public void Coarsening_closes_only_the_narrowest_gaps()
-    {
-        StoredRange[] ranges = [new(0, 1), new(10_000, 1), new(1_000_000, 1), new(1_020_000, 1)];
-        Assert.Equal(ranges, StoredRange.Coarsen(ranges, 4));
-        Assert.Equal([new(0, 10_001), ranges[2], ranges[3]], StoredRange.Coarsen(ranges, 3));
-        Assert.Equal([new StoredRange(0, 1_020_001)], StoredRange.Coarsen(ranges, 1));
-    }
-
-    [Fact]
     public void An_operation_lists_extents_only_once()
     {
         _cluster.Write("a", "one");

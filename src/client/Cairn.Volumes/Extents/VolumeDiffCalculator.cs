@@ -58,7 +58,15 @@ internal sealed class VolumeDiffCalculator(Volume volume)
             {
                 await volume.ExclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
                 volume.ExclusiveLock.MarkObjectExists(number);
-                await volume.ModifyObjectAsync(number, new ObjectOperation().Restore(snapshot)).NoContext();
+                try
+                {
+                    await volume.ModifyObjectAsync(number, new ObjectOperation().Restore(snapshot)).NoContext();
+                }
+                catch (CairnException e) when (e.Status == CairnStatus.TooLarge)
+                {
+                    await CopyFromSnapshotAsync(number, snapshot, cancellationToken).NoContext();
+                }
+
                 progress?.Report(volume.Info.ObjectSize);
             },
             cancellationToken).NoContext();
@@ -89,6 +97,28 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         b = b[Math.Min(at, b.Length)..Math.Min(at + Volume.SectorBytes, b.Length)];
         int common = Math.Min(a.Length, b.Length);
         return a[..common].SequenceEqual(b[..common]) && !a[common..].ContainsAnyExcept((byte)0) && !b[common..].ContainsAnyExcept((byte)0);
+    }
+
+    /// <summary>
+    /// Restores an object that has too many scattered changes for one operation. This need not be atomic, because the volume cannot be
+    /// used until the whole restore is complete.
+    /// </summary>
+    private async Task CopyFromSnapshotAsync(long number, long snapshot, CancellationToken cancellationToken)
+    {
+        const int PieceBytes = 1 << 20;
+        string name = ObjectNames.Get(number);
+        Task<T> QueryAsync<T>(Func<PoolContext, Task<T>> query) => volume.Views.QueryAsync(v => query(v.Objects.AtSnapshot(snapshot)));
+        long size = (await QueryAsync(o => o.StatAsync(name, cancellationToken)).NoContext()).Size;
+        await volume.ModifyObjectAsync(number, new ObjectOperation().Truncate(0).Truncate(size)).NoContext();
+        foreach (ObjectRange range in await QueryAsync(o => o.GetAllocatedRangesAsync(name, 0, size, cancellationToken)).NoContext())
+        {
+            for (long at = range.Offset; at < range.End; at += PieceBytes)
+            {
+                long length = Math.Min(PieceBytes, range.End - at);
+                byte[] data = await QueryAsync(o => o.ReadAsync(name, at, length, cancellationToken)).NoContext();
+                await volume.ModifyObjectAsync(number, new ObjectOperation().Write(at, data)).NoContext();
+            }
+        }
     }
 
     private RangeSet ToVolumeRanges(long number, IEnumerable<ObjectRange> ranges) =>

@@ -9,6 +9,9 @@ namespace Cairn.Pg.Ops;
 /// </remarks>
 internal static class WriteStepExecutor
 {
+    /// <summary>The cost of encoding a write grows with the square of its ranges. An object of 4 MiB never has this many.</summary>
+    private const int MaxRestoreRanges = 4096;
+
     /// <returns>Null if the step succeeded.</returns>
     public static OpError? Apply(ObjectOp step, OpContext context)
     {
@@ -141,10 +144,10 @@ internal static class WriteStepExecutor
             return null; // The object has not changed since the snapshot.
         }
 
-        (IReadOnlyList<StoredRange> changed, IReadOnlyList<StoredRange> stored) = FindRangesToRestore(context.Object, step.Snapshot, then);
+        (IReadOnlyList<StoredRange> changed, List<StoredRange> stored) = FindRangesToRestore(context.Object, step.Snapshot, then);
         IReadOnlyList<KeyValuePair<string, byte[]>> omap = context.Object.GetStoredOmap(then.Id, context.Limits.MaxOmapEntries + 1);
-        long bytes = Math.Max(changed.Sum(static r => (long)r.Length), stored.Sum(static r => (long)r.Length));
-        if (bytes > context.Limits.MaxOperationBytes || omap.Count > context.Limits.MaxOmapEntries
+        if (changed.Sum(static r => (long)r.Length) > context.Limits.MaxOperationBytes || omap.Count > context.Limits.MaxOmapEntries
+            || changed.Count + stored.Count > MaxRestoreRanges
             || omap.Sum(static e => StepValidator.GetAttributeBytes(e.Key, e.Value.Length)) > context.Limits.MaxAttributeBytes)
         {
             return new(
@@ -185,24 +188,30 @@ internal static class WriteStepExecutor
         return null;
     }
 
-    /// <summary>
-    /// Finds the ranges that have changed since a snapshot, and the clone's data in them. Together they are no more than the steps of an
-    /// operation, because the cost of a write grows with the square of its ranges. Also restoring the bytes between them changes nothing.
-    /// </summary>
-    private static (IReadOnlyList<StoredRange> Changed, IReadOnlyList<StoredRange> Stored) FindRangesToRestore(
+    /// <summary>Finds the ranges that have changed since a snapshot, and the clone's data in them.</summary>
+    private static (IReadOnlyList<StoredRange> Changed, List<StoredRange> Stored) FindRangesToRestore(
         WorkingObject head, ulong snapshot, (ObjectId Id, ObjectStat Stat) clone)
     {
-        const int MaxRanges = ObjectLimits.MaxSteps / 2;
         ulong size = clone.Stat.Size;
         IEnumerable<StoredRange> overwritten = head.ListChangedRanges(snapshot).Where(r => r.Offset < size)
             .Select(r => new StoredRange(r.Offset, Math.Min(r.End, size) - r.Offset));
         IReadOnlyList<StoredRange> changed =
-            StoredRange.Coarsen(head.Size < size ? overwritten.Append(new(head.Size, size - head.Size)) : overwritten, MaxRanges);
+            StoredRange.Merge(head.Size < size ? overwritten.Append(new(head.Size, size - head.Size)) : overwritten);
         IReadOnlyList<StoredRange> allocated = changed.Count == 0 ? []
             : head.ListCloneAllocatedRanges(clone.Id, new StoredRange(changed[0].Offset, changed[^1].End - changed[0].Offset));
-        IEnumerable<StoredRange> stored = changed.SelectMany(c => allocated.Where(a => a.Offset < c.End && c.Offset < a.End)
-            .Select(a => new StoredRange(Math.Max(a.Offset, c.Offset), Math.Min(a.End, c.End) - Math.Max(a.Offset, c.Offset))));
-        return (changed, StoredRange.Coarsen(stored, MaxRanges));
+        List<StoredRange> stored = [];
+        for (int c = 0, a = 0; c < changed.Count && a < allocated.Count;)
+        {
+            (ulong from, ulong to) = (Math.Max(changed[c].Offset, allocated[a].Offset), Math.Min(changed[c].End, allocated[a].End));
+            if (from < to)
+            {
+                stored.Add(new StoredRange(from, to - from));
+            }
+
+            (c, a) = to == changed[c].End ? (c + 1, a) : (c, a + 1);
+        }
+
+        return (changed, stored);
     }
 
     private static OpError? RemoveXattr(RemoveXattrOp step, OpContext context)
