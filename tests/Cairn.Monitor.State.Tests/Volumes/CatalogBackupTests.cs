@@ -13,6 +13,19 @@ public sealed class CatalogBackupTests
 {
     private readonly CatalogWorld _world = new();
 
+    [Fact]
+    public void A_fence_waits_for_the_lease_of_an_owner_that_recovered_monitors_do_not_know_yet()
+    {
+        VolumeCommand Fence() => new() { BreakLock = new() { Host = "host1" } };
+        Ok(_world.Create("v"));
+        Assert.Equal(0u, Ok(_world.Run("v", Fence())).Evicted);
+
+        _world.World.State =
+            _world.World.State with { Volumes = _world.Catalog.WithPool(Vms, static p => p with { GraceEndsMs = long.MaxValue / 2 }) };
+
+        Assert.Equal(1u, Ok(_world.Run("v", Fence())).Evicted);
+    }
+
     [Theory]
     [InlineData(1)]
     [InlineData(2)]

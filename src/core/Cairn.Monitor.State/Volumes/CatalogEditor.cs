@@ -85,12 +85,12 @@ internal sealed class CatalogEditor : CatalogView
 
     /// <summary>
     /// Counts an owner whose lock has just been broken as evicted, so that the caller waits for the owner's lease to expire. The owner's
-    /// tombstone has no endpoint, and records the cluster time at which the lock was broken.
+    /// tombstone has no endpoint, and records the cluster time at which the lock was broken. After a recovery, an owner may be unknown.
     /// </summary>
     public void CountBrokenLock(CatalogVolume volume)
     {
-        bool mayHaveLease =
-            volume.Handles.Any(h => h is { Lapsed: true, Endpoint.Length: 0 } && Draft.ClockMs - h.SinceUnixMs < VolumeHandle.LeaseMs);
+        bool mayHaveLease = IsInGracePeriod(volume.Pool)
+            || volume.Handles.Any(h => h is { Lapsed: true, Endpoint.Length: 0 } && Draft.ClockMs - h.SinceUnixMs < VolumeHandle.LeaseMs);
         Reply.Evicted = Math.Max(Reply.Evicted, mayHaveLease ? 1u : 0);
     }
 
