@@ -30,6 +30,7 @@ public static class MonitorStateCodec
             {
                 Osd = osd.Value,
                 DownSinceUnixMs = record.DownSinceUnixMs,
+                DownByCommand = record.DownByCommand,
                 FlapDownsUnixMs = { record.FlapDownsUnixMs },
                 BootDelayedUntilUnixMs = record.BootDelayedUntilUnixMs,
                 WeightBeforeOut = record.WeightBeforeOut,
@@ -82,6 +83,7 @@ public static class MonitorStateCodec
             Osds = state.Osds.SetItems(snapshot.Osds.Select(o => KeyValuePair.Create(new OsdId(o.Osd), new State.OsdRecord
             {
                 DownSinceUnixMs = o.DownSinceUnixMs,
+                DownByCommand = o.DownByCommand,
                 FlapDownsUnixMs = [.. o.FlapDownsUnixMs],
                 BootDelayedUntilUnixMs = o.BootDelayedUntilUnixMs,
                 WeightBeforeOut = o.WeightBeforeOut,

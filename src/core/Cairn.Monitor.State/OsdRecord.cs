@@ -12,6 +12,9 @@ public sealed record OsdRecord
     /// <summary>When the OSD was marked down, or 0 while it is up.</summary>
     public long DownSinceUnixMs { get; init; }
 
+    /// <summary>Whether the OSD was last marked down by <c>osd down</c>, which says nothing about the health of its disk.</summary>
+    public bool DownByCommand { get; init; }
+
     /// <summary>
     /// The times within the flap period at which the OSD was marked down as unresponsive, in ascending order. Clean stops and crashes are
     /// not included.
@@ -48,7 +51,7 @@ public sealed record OsdRecord
         other is not null && DownSinceUnixMs == other.DownSinceUnixMs && BootDelayedUntilUnixMs == other.BootDelayedUntilUnixMs
         && WeightBeforeOut == other.WeightBeforeOut && Incarnation == other.Incarnation && FeatureLevel == other.FeatureLevel
         && NoOut == other.NoOut && InMaintenance == other.InMaintenance && Equals(Disk, other.Disk) && CreatedBy == other.CreatedBy
-        && FlapDownsUnixMs.AsSpan().SequenceEqual(other.FlapDownsUnixMs.AsSpan());
+        && DownByCommand == other.DownByCommand && FlapDownsUnixMs.AsSpan().SequenceEqual(other.FlapDownsUnixMs.AsSpan());
 
     public override int GetHashCode() => HashCode.Combine(DownSinceUnixMs, BootDelayedUntilUnixMs, Incarnation);
 }

@@ -175,6 +175,21 @@ public sealed class OperationTests
     }
 
     [Fact]
+    public void Marking_a_healthy_OSD_down_does_not_make_a_replacement_skip_the_drain()
+    {
+        Command down = new() { OsdDown = new() { Osds = { 3 } } };
+        ResultAssert.Is(ErrorCode.OsdDown, new OperationWorld(4).Submit(down, Start(Replace, 3))[1], "--now");
+        Assert.Null(new OperationWorld(4).Submit(down.Clone(), Start(Replace, 3, now: true))[1].Code);
+
+        OperationWorld cluster = new(4);
+        cluster.Submit(Start(Replace, 3));
+        Assert.Null(cluster.Submit(new Command { OsdDown = new() { Osds = { 3 }, Force = true } })[0].Code);
+        cluster.World.State = MonitorStateCodec.Decode(MonitorStateCodec.Encode(cluster.World.State));
+        cluster.Tick();
+        Assert.Equal(OperationPhase.Running, cluster.World.State.Operations.Records[1].Phase);
+    }
+
+    [Fact]
     public void A_backup_does_not_revive_a_canceled_operation()
     {
         OperationWorld cluster = new(4);

@@ -40,6 +40,7 @@ internal static class OsdStateHandler
         if (state.Up)
         {
             OsdDownHandler.MarkDown(draft, osd, state, DownCause.Stopped, "by an administrator");
+            draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { DownByCommand = draft.FeatureLevel >= FeatureGates.HostGrants });
         }
     });
 

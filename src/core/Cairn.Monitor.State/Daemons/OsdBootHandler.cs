@@ -102,6 +102,7 @@ internal static class OsdBootHandler
         draft.SetOsdRecord(osd, record with
         {
             DownSinceUnixMs = 0,
+            DownByCommand = false,
             BootDelayedUntilUnixMs = 0,
             WeightBeforeOut = canMarkIn && (weight > 0 || draft.FeatureLevel < FeatureGates.PreservedWeights) ? 0 : record.WeightBeforeOut,
             Incarnation = boot.Incarnation,

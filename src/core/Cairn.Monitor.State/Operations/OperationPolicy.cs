@@ -41,7 +41,8 @@ public static class OperationPolicy
         if (operation.Phase == OperationPhase.Running)
         {
             // An OSD that fails while it is drained for replacement has nothing more to contribute. One in maintenance will be back.
-            bool hasFailed = operation.Kind == OperationKind.Replace && !osds.Any(o => map.IsUp(o) || state.InMaintenance.Contains(o));
+            bool hasFailed = operation.Kind == OperationKind.Replace
+                && !osds.Any(o => map.IsUp(o) || state.InMaintenance.Contains(o) || state.GetOsdRecord(o).DownByCommand);
             return StepUnless(hasFailed ? null : CheckDrained(), operation.Kind == OperationKind.Drain ? OperationPhase.Completed
                 : OperationPhase.Stopping);
         }
@@ -76,6 +77,14 @@ public static class OperationPolicy
         {
             return ChangeResult.Refused(
                 ErrorCode.InUse, $"{monitor}, or remove only the OSDs with 'cairn osd retire {start.Host}'. Nothing was changed");
+        }
+
+        if (start is { Kind: OperationKind.Replace, SkipDrain: false } && state.GetOsdRecord(osds[0]).DownByCommand)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.OsdDown,
+                $"{osds[0]} was marked down by a command, and its disk may be healthy. Nothing was changed; let it rejoin so that it can "
+                + "be drained (see 'cairn health detail'), or use --now to replace it without draining");
         }
 
         if (start.Kind == OperationKind.Replace && (start.SkipDrain || !map.IsUp(osds[0])))
