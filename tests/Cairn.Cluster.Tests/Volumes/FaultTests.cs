@@ -278,6 +278,10 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await cluster.WaitForCleanAsync();
 
         await volume.DiscardAsync(0, volume.Size);
+        for (long group = 0; group < volume.Size; group += 128 << 20)
+        {
+            await volume.DiscardAsync(group, 128 << 20); // As fstrim does on ext4.
+        }
 
         // A version counts the writes to its PG, which has 512 of the volume's names.
         Assert.InRange((await pool.WriteFullAsync(probe, "after"u8.ToArray())).Number, 2ul, 50ul);

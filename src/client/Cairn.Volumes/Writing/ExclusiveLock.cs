@@ -92,6 +92,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
             yield break;
         }
 
+        // The range may cover only a part of its first and last object, so other writes may be creating those.
+        (long firstWhole, long lastWhole) = (first + 1, to - 2);
         for (long end; first < to; first = end)
         {
             long start = first - (first % ObjectBitmap.ChunkObjects);
@@ -113,9 +115,16 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
             // Asking again costs far less than removing each of the objects.
             BitArray? exists = _isShared || !_hasTimedOut || found.Count <= Volume.ObjectConcurrency ? null
                 : await QueryAsync([.. found.Select(ObjectNames.Get)]).NoContext();
-            foreach (long number in found.Where((_, i) => exists?[i] ?? true))
+            foreach ((int i, long number) in found.Index())
             {
-                yield return number;
+                if (exists?[i] ?? true)
+                {
+                    yield return number;
+                }
+                else if (number >= firstWhole && number <= lastWhole)
+                {
+                    MarkObjectRemoved(number); // Otherwise each later discard of a few objects would remove them one by one.
+                }
             }
         }
     }
