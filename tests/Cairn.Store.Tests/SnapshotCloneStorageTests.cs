@@ -200,6 +200,39 @@ public sealed class SnapshotCloneStorageTests
         }
     }
 
+    /// <summary>The allocations count the extents that are assembled under the store's lock.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(77)]
+    public async Task The_cost_of_reading_a_clone_does_not_depend_on_the_fragmentation_of_other_ranges(int stride)
+    {
+        Assert.InRange(await Measure(fragments: 10_000), 0, 2 * await Measure(fragments: 100));
+
+        async Task<long> Measure(int fragments)
+        {
+            using var directory = new TemporaryStore();
+            await using ObjectStore store = await directory.OpenAsync();
+            await Submit(store, new CreateCollection(), new TruncateData(Id, Blocks * Block));
+            foreach (int[] batch in Enumerable.Range(0, fragments).Chunk(500))
+            {
+                await Submit(store, [.. batch.Select(static i => new WriteData(Id, (ulong)((2 * Block) + (2 * i)), new byte[1]))]);
+            }
+
+            await Submit(store, new CloneObject(Id, Id.AtSnapshot(1)));
+            long allocated = 0;
+            for (int i = 0; i < 100; i++)
+            {
+                long before = GC.GetAllocatedBytesForCurrentThread();
+                ValueTask<StoreBuffer?> read = store.ReadAsync(Pg, Id.AtSnapshot(1), (ulong)(i * stride), 1, CancellationToken.None);
+                store.ListAllocatedRanges(Pg, Id.AtSnapshot(1), (ulong)(i * stride), 1);
+                allocated += i < 10 ? 0 : GC.GetAllocatedBytesForCurrentThread() - before; // The first reads may start a readahead.
+                (await read)!.Dispose();
+            }
+
+            return allocated;
+        }
+    }
+
     private static byte[] Resize(byte[] data, int size)
     {
         byte[] after = new byte[size];

@@ -22,7 +22,8 @@ internal static class DataRangeLister
             : Enumerable.Range((int)first, (int)(last - first + 1)).Select(static n => (uint)n);
         foreach (uint number in numbers)
         {
-            AddChunkRanges(found, catalog.ResolveChunk(onode, number), offset, end);
+            ulong from = Math.Max(offset, (ulong)number * ExtentLayout.ChunkBytes);
+            AddChunkRanges(found, catalog.ResolveChunk(onode, from, end), offset, end);
         }
 
         return found;
@@ -50,14 +51,15 @@ internal static class DataRangeLister
         }
 
         ulong start = (ulong)chunk.Id.Number * ExtentLayout.ChunkBytes;
-        foreach (ref readonly Extent extent in chunk.Extents)
+        foreach (ref readonly Extent extent in chunk.Extents[chunk.SeekExtent((int)(Math.Max(offset, start) - start))..])
         {
             ulong from = Math.Max(offset, start + (ulong)extent.Offset);
-            ulong to = Math.Min(end, start + (ulong)extent.End);
-            if (from < to)
+            if (from >= end)
             {
-                StoredRange.Append(found, from, to);
+                break;
             }
+
+            StoredRange.Append(found, from, Math.Min(end, start + (ulong)extent.End));
         }
     }
 }

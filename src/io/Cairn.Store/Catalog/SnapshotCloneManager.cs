@@ -100,14 +100,15 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     }
 
     /// <summary>
-    /// Assembles a clone's view of a chunk from all the clones (and the head) that own its data. The result must not be modified.
+    /// Assembles a clone's view of a range of a chunk from all the clones (and the head) that own its data.
     /// </summary>
-    public Chunk? ResolveChunk(Onode clone, uint number)
+    /// <param name="range">Offsets within the chunk.</param>
+    public Chunk? ResolveChunk(Onode clone, uint number, (int From, int To) range)
     {
         ulong start = (ulong)number * ExtentLayout.ChunkBytes;
         _found.Clear();
         _gaps.Clear();
-        _gaps.Add((0, ExtentLayout.ChunkBytes));
+        _gaps.Add(range);
         for (Onode? from = clone; from is not null; from = catalog.FindAdjacent(from, from.NewerSnapshot))
         {
             // There was no data beyond the end of any clone along the chain, even if newer ones have data there.

@@ -167,11 +167,15 @@ internal sealed class StoreCatalog
     }
 
     /// <summary>
-    /// Returns the object's view of a chunk. For a clone, this includes the data shared with newer clones and the head. The result must not
-    /// be modified.
+    /// Returns the object's view of the chunk that contains the offset <paramref name="from"/>. For a clone, this includes the data shared
+    /// with newer clones and the head, but only between the two offsets. The result must not be modified.
     /// </summary>
-    public Chunk? ResolveChunk(Onode onode, uint number) =>
-        onode.NewerSnapshot == 0 ? FindChunk(onode, number) : Clones.ResolveChunk(onode, number);
+    public Chunk? ResolveChunk(Onode onode, ulong from, ulong to)
+    {
+        (ulong number, ulong first) = Math.DivRem(from, ExtentLayout.ChunkBytes);
+        return onode.NewerSnapshot == 0 ? FindChunk(onode, (uint)number)
+            : Clones.ResolveChunk(onode, (uint)number, ((int)first, (int)Math.Min(ExtentLayout.ChunkBytes, first + (to - from))));
+    }
 
     /// <summary>Returns a clone or the head that an onode refers to.</summary>
     /// <returns>Null only if the index has missed.</returns>

@@ -137,10 +137,16 @@ internal sealed class ObjectReader
     private Onode? Prefetch(PgId pg, ObjectId id, ulong offset, int length)
     {
         Onode? onode = _engine.Catalog.Find(pg) is { } collection ? _engine.Catalog.Find(collection, id) : null;
-        if (onode is not null)
+        if (onode is null)
         {
-            bool readsAhead = offset == onode.LastReadEnd && length <= MaxSequentialReadBytes && onode.Size > ExtentLayout.ChunkBytes;
-            TransactionPrefetcher.PrefetchRead(_engine.Catalog, onode, offset, (ulong)length + (readsAhead ? 2 * (ulong)_maxWindow : 0));
+            return null;
+        }
+
+        TransactionPrefetcher.PrefetchRead(_engine.Catalog, onode, offset, (ulong)length);
+        if (offset == onode.LastReadEnd && length <= MaxSequentialReadBytes && _maxWindow >= ReadaheadState.MinWindow)
+        {
+            (ulong from, ulong to) = (onode.Readahead ?? new ReadaheadState(_maxWindow)).GetDueRange(offset + (ulong)length, onode.Size);
+            TransactionPrefetcher.PrefetchRead(_engine.Catalog, onode, from, to - from);
         }
 
         return onode;
@@ -272,7 +278,7 @@ internal sealed class ObjectReader
         {
             int inChunk = (int)(at % ExtentLayout.ChunkBytes);
             int end = (int)Math.Min(ExtentLayout.ChunkBytes, (ulong)inChunk + to - at);
-            Chunk? chunk = _engine.Catalog.ResolveChunk(onode, (uint)(at / ExtentLayout.ChunkBytes));
+            Chunk? chunk = _engine.Catalog.ResolveChunk(onode, at, to);
             for (int i = chunk?.SeekExtent(inChunk) ?? 0;
                 chunk is not null && i < chunk.Extents.Length && chunk.Extents[i].Offset < end;
                 i++)
@@ -300,7 +306,7 @@ internal sealed class ObjectReader
             ulong at = offset + (ulong)done;
             int inChunk = (int)(at % ExtentLayout.ChunkBytes);
             int length = Math.Min(result.Length - done, ExtentLayout.ChunkBytes - inChunk);
-            Chunk? chunk = _engine.Catalog.ResolveChunk(onode, (uint)(at / ExtentLayout.ChunkBytes));
+            Chunk? chunk = _engine.Catalog.ResolveChunk(onode, at, at + (ulong)length);
             CopyChunkFromMemory(chunk, inChunk, result.Slice(done, length), done, mode, ref fromDisk);
             done += length;
         }

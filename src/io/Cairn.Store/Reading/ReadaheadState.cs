@@ -21,15 +21,21 @@ internal sealed class ReadaheadState(int maxWindow)
     /// <summary>Whether the range is already being read ahead. Reading it again would only be slower.</summary>
     public bool IsInFlight(ulong from, ulong to) => !Pending.IsCompleted && from < _to && to > _from;
 
+    /// <summary>Returns the range to read ahead once the reader has reached <paramref name="readEnd"/>, which may be empty.</summary>
+    public (ulong From, ulong To) GetDueRange(ulong readEnd, ulong size)
+    {
+        ulong from = Math.Max(_to, readEnd);
+        ulong to = Math.Min(size, readEnd + (ulong)_window);
+        return from >= to || from - readEnd > (ulong)_window / 2 ? default : (from, to);
+    }
+
     /// <summary>Records that the reader has reached <paramref name="readEnd"/>.</summary>
     /// <returns>The range to read ahead now, which may be empty.</returns>
     public (ulong From, ulong To) Advance(ulong readEnd, ulong size)
     {
-        ulong from = Math.Max(_to, readEnd);
-        ulong to = Math.Min(size, readEnd + (ulong)_window);
+        (ulong from, ulong to) = GetDueRange(readEnd, size);
         // A reader that is past the window has consumed all of it, so the task is about to complete.
-        bool isStillReading = !Pending.IsCompleted && readEnd < _to;
-        if (isStillReading || from >= to || from - readEnd > (ulong)_window / 2)
+        if (from == to || (!Pending.IsCompleted && readEnd < _to))
         {
             return default;
         }

@@ -86,7 +86,7 @@ internal static class TransactionPrefetcher
         ulong end = offset + Math.Min(length, onode.Size - Math.Min(offset, onode.Size));
         for (ulong at = offset; at < end; at += ExtentLayout.ChunkBytes - (at % ExtentLayout.ChunkBytes))
         {
-            catalog.ResolveChunk(onode, (uint)(at / ExtentLayout.ChunkBytes));
+            catalog.ResolveChunk(onode, at, end);
         }
     }
 
