@@ -117,6 +117,10 @@ public sealed class KeyTests
         await maps.ResponseStream.MoveNext();
         ProcessResult unwritable = await cluster.TryCairnAsync("auth", "issue", "client.web", "--output-dir", "/proc");
         ErrorAssert.Mentions(unwritable.Error, "no certificate was issued");
+        string hostile = Directory.CreateDirectory(Path.Combine(cluster.DataDirectory, "hostile")).FullName;
+        File.CreateSymbolicLink(Path.Combine(hostile, "client.web.lock"), Path.Combine(hostile, "target"));
+        await cluster.TryCairnAsync("auth", "issue", "client.web", "--keep-old", "--output-dir", hostile);
+        Assert.False(File.Exists(Path.Combine(hostile, "target")));
         ErrorAssert.Mentions(await cluster.CairnAsync("auth", "issue", "client.web"), "revoked all", "client.web --keep-old");
         // If the write was delayed in transit, only a serving PG could determine that it is not a resend.
         CairnException failed = await Assert.ThrowsAsync<CairnException>(() => late.WaitAsync(Hang.Limit));

@@ -58,7 +58,10 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         {
             Directory.CreateDirectory(directory);
             string path = Path.Combine(directory, $"{request.Entity}.lock");
-            return new FileStream(path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.None, bufferSize: 0, FileOptions.DeleteOnClose);
+
+            // OpenOrCreate would create the target of a symbolic link that the directory's owner has put there.
+            var (mode, access) = File.Exists(path) ? (FileMode.Open, FileAccess.Read) : (FileMode.CreateNew, FileAccess.Write);
+            return new FileStream(path, mode, access, FileShare.None, bufferSize: 0, FileOptions.DeleteOnClose);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
