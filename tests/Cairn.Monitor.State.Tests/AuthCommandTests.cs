@@ -74,6 +74,16 @@ public sealed class AuthCommandTests
     }
 
     [Theory]
+    [InlineData(36_500, CommandStatus.Ok)]
+    [InlineData(3_000_000, CommandStatus.Invalid)]
+    public void A_duration_must_end_at_a_time_that_can_be_printed(ulong days, CommandStatus expected)
+    {
+        ulong ms = days * 86_400_000;
+        Assert.Equal(expected, _world.Command(new Command { BlocklistAdd = new() { Entity = "client.a", DurationMs = ms } }).Status);
+        Assert.Equal(expected, _world.Command(new Command { HealthMute = new() { Code = "OSD_DOWN", DurationMs = ms } }).Status);
+    }
+
+    [Theory]
     [InlineData("client.backup", CommandStatus.Ok)]
     [InlineData("client.backup:1234567", CommandStatus.Ok)]
     [InlineData("backup", CommandStatus.Invalid)]

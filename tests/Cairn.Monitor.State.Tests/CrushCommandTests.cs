@@ -24,6 +24,28 @@ public sealed class CrushCommandTests
         Assert.Equal(before, _world.Map.Epoch);
     }
 
+    [Theory]
+    [InlineData(255, "", true)]
+    [InlineData(256, "", false)]
+    [InlineData(5, "\n", false)]
+    public void New_names_are_bounded_and_on_one_line(int length, string suffix, bool isValid)
+    {
+        string GetName(char letter) => new string(letter, length) + suffix;
+        Command[] commands =
+        [
+            new() { CrushAddBucket = new() { Name = GetName('b'), Type = "rack" } },
+            new() { CrushRuleRename = new() { Name = _world.Map.Crush.Rules[0].Name, NewName = GetName('r') } },
+            new() { CrushRemoveDeviceClass = new() { Osds = { 0 } } },
+            new() { CrushSetDeviceClass = new() { Osds = { 0 }, DeviceClass = GetName('c') } },
+        ];
+        Assert.Equal([isValid, isValid, true, isValid], commands.Select(c => Run(c).Status == CommandStatus.Ok));
+
+        _world.MarkDown(1);
+        _world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 2, host: GetName('h')) });
+        Assert.True(_world.Map.IsUp(new OsdId(1)));
+        Assert.Equal(isValid, _world.Map.Crush.Tree.FindItem(GetName('h')) is not null);
+    }
+
     [Fact]
     public void A_forced_edit_is_applied_and_later_edits_are_refused_only_if_they_make_placement_worse()
     {

@@ -175,6 +175,16 @@ public sealed class OperationTests
     }
 
     [Fact]
+    public void An_OSD_that_was_stopped_for_maintenance_is_not_replaced_as_a_failed_one()
+    {
+        OperationWorld cluster = new(4);
+        cluster.Submit(new Command { OsdMaintenance = new() { Osds = { 3 }, Maintenance = true } });
+        cluster.World.MarkDown(3);
+        ResultAssert.Is(ErrorCode.OsdDown, cluster.Submit(Start(Replace, 3))[0], "maintenance", "--now");
+        Assert.Null(cluster.Submit(Start(Replace, 3, now: true))[0].Code);
+    }
+
+    [Fact]
     public void Marking_a_healthy_OSD_down_does_not_make_a_replacement_skip_the_drain()
     {
         Command down = new() { OsdDown = new() { Osds = { 3 } } };

@@ -78,7 +78,7 @@ public static class FeatureGates
     /// <summary>
     /// One command adds grants to the clients of several hosts, removing a client always revokes its keys and unpublishes its volumes,
     /// hosts have a limit of join tokens, and more commands need confirmation if they could block open volumes (see
-    /// <see cref="Keys.OpenVolumeGuard"/>). OSDs do not need to support this level.
+    /// <see cref="Keys.OpenVolumeGuard"/>). CRUSH names and times to live are bounded. OSDs do not need to support this level.
     /// </summary>
     public const uint HostGrants = FeatureLevel.HostGrants;
 

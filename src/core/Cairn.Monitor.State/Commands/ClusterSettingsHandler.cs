@@ -9,6 +9,7 @@ namespace Cairn.Monitor.State.Commands;
 internal static partial class ClusterSettingsHandler
 {
     private const long DefaultBlocklistMs = 3_600_000;
+    private const ulong MaxDurationMs = 36_525 * 86_400_000UL;
 
     public static ChangeResult ChangeFlags(Draft draft, ChangeFlags command)
     {
@@ -54,6 +55,11 @@ internal static partial class ClusterSettingsHandler
                 $"invalid client name '{command.Entity}': expected client.NAME, or client.NAME:NUMBER for a single instance");
         }
 
+        if (CheckDuration(draft, command.DurationMs) is { } tooLong)
+        {
+            return tooLong;
+        }
+
         long until = draft.ClockMs + (command.DurationMs == 0 ? DefaultBlocklistMs : (long)Math.Min(command.DurationMs, long.MaxValue / 4));
         draft.Map = draft.Map with { Blocklist = draft.Map.Blocklist.SetItem(command.Entity, until) };
         return ChangeResult.Ok($"added {command.Entity} to the blocklist");
@@ -77,6 +83,11 @@ internal static partial class ClusterSettingsHandler
             return ChangeResult.Invalid("specify the health check to mute, such as OSD_DOWN");
         }
 
+        if (CheckDuration(draft, command.DurationMs) is { } tooLong)
+        {
+            return tooLong;
+        }
+
         long until = command.DurationMs == 0 ? 0 : draft.ClockMs + (long)Math.Min(command.DurationMs, long.MaxValue / 4);
         draft.Mutes = draft.Mutes.SetItem(command.Code, new State.HealthMute(until, command.Sticky));
         return ChangeResult.Ok($"muted {command.Code}");
@@ -92,6 +103,11 @@ internal static partial class ClusterSettingsHandler
         draft.Mutes = draft.Mutes.Remove(command.Code);
         return ChangeResult.Ok($"unmuted {command.Code}");
     }
+
+    private static ChangeResult? CheckDuration(Draft draft, ulong durationMs) =>
+        durationMs > MaxDurationMs && draft.FeatureLevel >= FeatureGates.HostGrants
+            ? ChangeResult.Invalid("the time to live must be at most 100 years")
+            : null;
 
     [GeneratedRegex("^client\\.[A-Za-z0-9_-]{1,64}(:[0-9]{1,20})?\\z")]
     private static partial Regex BlocklistEntryPattern();

@@ -14,6 +14,9 @@ internal static class CrushEditApplier
     /// </summary>
     private const long MaxWork = 3L * CrushMapper.MaxWork;
 
+    /// <summary>Long enough for any host name. The monitors keep every name in each of the recent maps.</summary>
+    private const int MaxNameLength = 255;
+
     public static ChangeResult Apply(Draft draft, bool force, string message, Action<CrushEditor> edit)
     {
         CrushEditor editor = draft.CreateCrushEditor();
@@ -31,6 +34,7 @@ internal static class CrushEditApplier
             crush.Validate();
         }
 
+        ValidateNames(draft, crush);
         OsdMap next = draft.Map with { Crush = crush };
         long spent = 0;
         foreach (Pool pool in force && draft.FeatureLevel < FeatureGates.Operations ? [] : draft.Map.Pools.Values)
@@ -51,6 +55,23 @@ internal static class CrushEditApplier
 
         draft.Map = next;
         return ChangeResult.Ok(message);
+    }
+
+    /// <exception cref="CrushException">The map has a new name that is too long or contains a line break.</exception>
+    public static void ValidateNames(Draft draft, CrushMap crush)
+    {
+        static IEnumerable<string> FindInvalidNames(CrushMap map) =>
+            map.Tree.RegularBuckets.Select(static b => b.Name)
+                .Concat(map.Devices.Values.Select(static d => d.Name)).Concat(map.Rules.Values.Select(static r => r.Name))
+                .Concat(map.Classes.Values).Concat(map.Types.Values)
+                .Where(static name => name.Length > MaxNameLength || name.EndsWith('\n'));
+
+        if (draft.FeatureLevel >= FeatureGates.HostGrants
+            && FindInvalidNames(crush).Except(FindInvalidNames(draft.Map.Crush)).FirstOrDefault() is { } invalid)
+        {
+            string start = invalid[..Math.Min(invalid.Length, 40)].TrimEnd();
+            throw new CrushException(ErrorCode.InvalidName, $"invalid name '{start}...': use one line of up to {MaxNameLength} characters");
+        }
     }
 
     private static string? CheckPlacement(Draft draft, OsdMap after, Pool pool, ref long spent)

@@ -136,7 +136,9 @@ internal static class OsdBootHandler
 
             if (moved)
             {
-                draft.Map = draft.Map with { Crush = editor.ToMap() };
+                CrushMap crush = editor.ToMap();
+                CrushEditApplier.ValidateNames(draft, crush);
+                draft.Map = draft.Map with { Crush = crush };
             }
 
             // An administrator may have moved the OSD manually. Without this event, its data would move back with no explanation.

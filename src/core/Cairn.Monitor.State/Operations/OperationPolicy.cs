@@ -87,6 +87,14 @@ public static class OperationPolicy
                 + "be drained (see 'cairn health detail'), or use --now to replace it without draining");
         }
 
+        if (start is { Kind: OperationKind.Replace, SkipDrain: false } && !map.IsUp(osds[0]) && state.InMaintenance.Contains(osds[0]))
+        {
+            return ChangeResult.Refused(
+                ErrorCode.OsdDown,
+                $"{osds[0]} is down for maintenance, and its disk may be healthy. Nothing was changed; start it so that it can be drained, "
+                + "or use --now to replace it without draining");
+        }
+
         if (start.Kind == OperationKind.Replace && (start.SkipDrain || !map.IsUp(osds[0])))
         {
             return map.IsUp(osds[0])
