@@ -219,6 +219,28 @@ groups:
         annotations:
           summary: "Too few monitors have the CA key; hosts cannot join while one is down"
           command: "cairn health detail"
+      - alert: CairnDiskKeyMissing
+        expr: (ceph_health_detail{name="OSD_KEY_MISSING"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Encrypted OSDs cannot unlock their disks after a restart"
+          command: "cairn health detail"
+      - alert: CairnEncryptionKeysAtRisk
+        expr: (ceph_health_detail{name=~"OSD_KEY_ROTATION_PENDING|RECOVERY_KEY_UNCONFIRMED"} == 1)
+          unless on (cluster, name) cairn_health_muted
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "A key rotation is unfinished, or the recovery key has no confirmed copy"
+          command: "cairn health detail"
+      - alert: CairnDataUnencrypted
+        expr: (ceph_health_detail{name=~"NETWORK_UNENCRYPTED|OSD_UNENCRYPTED"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "Data is sent or stored without encryption"
+          command: "cairn health detail"
       - alert: CairnScrubsOverdue
         expr: (ceph_health_detail{name=~"PG_NOT_DEEP_SCRUBBED|PG_NOT_SCRUBBED"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1h

@@ -51,13 +51,15 @@ cluster:
   # A directory must exist, and must not be a mount point itself, so that it is missing while its file system is not mounted.
   #   a: [{path: /dev/disk/by-id/nvme-1234}, {path: /mnt/ssd/cairn, size: 100GiB}]
   disks: {}
+  # Put LUKS2 under new OSDs, which must be on block devices. The recovery key is written to the Secret cairn-recovery-key.
+  encrypt: false
   # The number of replicas in the pools that the chart creates.
   replicas: 3
   # The directory on the nodes for the monitors' data and the daemons' keys.
   stateDirectory: /var/lib/cairn-pods
   # The [global] section of cairn.conf. The chart sets the paths and addresses itself.
   options:
-    # To change this later, stop the pods that use volumes, uninstall the chart, and install it again.
+    # An upgrade can change this while volumes are in use.
     ms_mode: secure
   monResources:
     requests: {cpu: 100m, memory: 256Mi}

@@ -2,6 +2,7 @@
 
 CONF=/etc/cairn/cairn.conf
 TLS=/etc/cairn/tls
+RECOVERY_KEY=/etc/cairn/recovery.key
 
 # A host that has joined with a token has only its own key.
 if [ -z "${CAIRN_ID:-}" ] && [ ! -e "$TLS/client.admin.key" ] && [ -e "$TLS/client.$(hostname -s).key" ]; then
@@ -100,9 +101,24 @@ find_address() {
         fail "cannot determine this host's address on the monitors' network; specify --address"
 }
 
+create_recovery_key() {
+    cairn --conf "$CONF" encryption recovery-key create $RECOVERY_KEY >/dev/null ||
+        fail "the cluster needs a recovery key; run 'cairn encryption recovery-key create FILE' as the administrator"
+    echo "The recovery key is in $RECOVERY_KEY. If all monitors are lost, encrypted disks cannot be read without it. Store it outside the"
+    echo "cluster, run 'cairn encryption recovery-key confirm' with that copy, and delete the file, because it unlocks every disk."
+}
+
+# lock_osd ID: stops an OSD if it is encrypted, and locks its disks. That needs its section in the configuration file.
+lock_osd() {
+    [ -n "$(get_option "osd.$1" osd_luks_block)" ] || return 0
+    systemctl stop "cairn-osd@$1" "cairn-unlock@$1"
+    cairn-osd lock --id "$1" --conf "$CONF"
+}
+
 # remove_osd_config ID: disables the OSD and removes it from this host's configuration. Its disk is not modified.
 remove_osd_config() {
     local directory=/var/lib/cairn/osd/osd.$1
+    lock_osd "$1"
     systemctl disable --now "cairn-osd@$1" 2>/dev/null || true # It may never have been enabled.
     systemctl reset-failed "cairn-osd@$1" 2>/dev/null || true
     rm -rf "/etc/systemd/system/cairn-osd@$1.service.d"

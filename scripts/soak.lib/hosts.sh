@@ -8,8 +8,7 @@ need ip iproute2
 need losetup mount
 need mkfs.ext4 e2fsprogs
 
-hosts_setup() {
-    HOSTS=$1 HOSTS_NET=${HOSTS_NET:-cairn$$}
+hosts_create_base() {
     HOSTS_BASE=$ROOT/artifacts/hosts/debian12
     [ "$(id -u)" = 0 ] || fail "must be run as root to create containers"
     if [ ! -e "$HOSTS_BASE/etc/hostname" ]; then
@@ -20,6 +19,11 @@ hosts_setup() {
         rm -rf "$HOSTS_BASE"
         mv "$HOSTS_BASE.new" "$HOSTS_BASE"
     fi
+}
+
+hosts_setup() {
+    HOSTS=$1 HOSTS_NET=${HOSTS_NET:-cairn$$}
+    hosts_create_base
     ip netns add "$HOSTS_NET"
     ip -n "$HOSTS_NET" link set lo up
     ip -n "$HOSTS_NET" link add br0 type bridge

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Balancing;
@@ -70,6 +71,13 @@ public sealed class ReplayTests
             RecordStates(catalog.World);
         }
 
+        if (level >= FeatureGates.Encryption)
+        {
+            World world = World.WithOsds(4, featureLevel: level, logFeatureLevel: level);
+            GenerateEncryptionHistory(world, new Random(1));
+            RecordStates(world);
+        }
+
         File.WriteAllText(Path.ChangeExtension(path, "epochs"), epochs.ToString());
 
         void RecordStates(World world)
@@ -91,7 +99,8 @@ public sealed class ReplayTests
     private static string Describe(MonitorState state) =>
         string.Create(
             CultureInfo.InvariantCulture,
-            $"{state.Epoch.Value} {Hash(state.Map!.Encode())}{string.Concat(state.Volumes.Pools.Values.Select(DescribeCatalog))}");
+            $"{state.Epoch.Value} {Hash(state.Map!.Encode())}{string.Concat(state.Volumes.Pools.Values.Select(DescribeCatalog))}")
+        + (state.Secrets.All.Any() ? " " + Hash([.. state.Secrets.All.SelectMany(static s => s.ToByteArray())]) : "");
 
     private static string DescribeCatalog(PoolCatalog pool) =>
         pool.Volumes.IsEmpty ? "" : " " + Hash([.. pool.Volumes.Values.SelectMany(static v => v.ToWire().ToByteArray())]);
@@ -131,6 +140,31 @@ public sealed class ReplayTests
                 _ => world.Change(RandomCommandTests.CreateRandomCommand(random)),
             };
             world.Apply(change);
+        }
+    }
+
+    private static void GenerateEncryptionHistory(World world, Random random)
+    {
+        world.MarkDown(3);
+        for (int i = 0; i < 200; i++)
+        {
+            (int osd, ByteString value) = (random.Next(5), ByteString.CopyFrom((byte)random.Next(2)));
+            Secret secret = new()
+            {
+                Owner = osd == 4 ? "client.admin" : $"osd.{osd}",
+                Name = $"{new DiskKeyName(World.GetUuid(osd), world.Map.Encryption.KeyEpoch)}",
+                Value = value,
+            };
+            world.Command(random.Next(10) switch
+            {
+                0 => new() { EncryptionSet = new() { RecoveryKey = value, Replace = osd == 0 } },
+                1 => new() { EncryptionSet = new() { ConfirmedRecoveryKey = value } },
+                2 => new() { EncryptionSet = osd < 2 ? new() { EncryptNewOsds = osd == 0 } : new() { Rotate = true } },
+                3 => new() { EncryptionSet = new() { Mode = (Maps.Wire.ConnectionMode)osd } },
+                4 when i > 150 => new() { OsdDestroy = new() { Osd = 3, Confirm = true } },
+                4 or 5 => new() { SecretRemove = secret },
+                _ => new() { SecretPut = secret },
+            });
         }
     }
 

@@ -35,7 +35,7 @@ affinity:
 
 {{- define "cairn.options" -}}
 {{- range keys .Values.cluster.options }}
-{{- if regexMatch "^(tls_dir|mon_host|crush_location|.*_data|.*_addr|osd_store_(block|db|size|separate_files))$" . }}
+{{- if regexMatch "^(tls_dir|mon_host|crush_location|.*_data|.*_addr|osd_luks_.*|osd_store_(block|db|size|separate_files))$" . }}
 {{- fail (printf "the chart sets '%s' itself; remove it from 'cluster.options'" .) }}
 {{- end }}
 {{- end -}}

@@ -8,7 +8,7 @@ kind: Role
 metadata: {name: cairn-bootstrap}
 rules:
   - {apiGroups: [""], resources: [secrets, configmaps], verbs: [create]}
-  - {apiGroups: [""], resources: [secrets], resourceNames: [cairn-admin, cairn-host, cairn-controller], verbs: [get]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [cairn-admin, cairn-host, cairn-controller, cairn-recovery-key], verbs: [get]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [cairn-admin], verbs: [update]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [cairn-cluster], verbs: [get, update]}
 ---
@@ -38,6 +38,7 @@ spec:
             - {name: CONTROLLER, value: {{ quote .Values.driver.controllerId }}}
             - {name: POOLS, value: {{ join " " .Values.driver.pools | quote }}}
             - {name: REPLICAS, value: {{ quote .Values.cluster.replicas }}}
+            - {name: ENCRYPT, value: "{{ eq (toString .Values.cluster.encrypt) "true" }}"}
             - {name: MONITORS, value: "{{ range .Values.cluster.monitors }}{{ replace "." "-" .node }}={{ .address }} {{ end }}"}
             {{- include "cairn.options" . | nindent 12 }}
 ---

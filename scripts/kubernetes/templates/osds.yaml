@@ -32,6 +32,7 @@ spec:
           env:
             {{- include "cairn.env" $ | nindent 12 }}
             {{- include "cairn.options" $ | nindent 12 }}
+            - {name: ENCRYPT, value: "{{ eq (toString $.Values.cluster.encrypt) "true" }}"}
           ports: [{name: metrics-{{ . }}, containerPort: {{ add 9290 . }}}]
           resources: {{ toJson $.Values.cluster.osdResources }}
           securityContext: {privileged: true}

@@ -3,6 +3,7 @@ using Cairn.Admin.Bench;
 using Cairn.Admin.Config;
 using Cairn.Admin.Connection;
 using Cairn.Admin.Crush;
+using Cairn.Admin.Encryption;
 using Cairn.Admin.Files;
 using Cairn.Admin.Hosts;
 using Cairn.Admin.Monitors;
@@ -69,6 +70,12 @@ public sealed class CairnAdmin : IAsyncDisposable
 
     /// <summary>Capabilities, certificates, join tokens and the CA.</summary>
     public AuthAdmin Auth => new(_connection);
+
+    /// <summary>The connection mode, encrypted OSDs and the recovery key.</summary>
+    public EncryptionAdmin Encryption => new(_connection);
+
+    /// <summary>This client's secrets.</summary>
+    public SecretAdmin Secrets => new(_connection);
 
     /// <summary>Volumes across pools.</summary>
     public VolumeAdmin Volumes => new(_connection);

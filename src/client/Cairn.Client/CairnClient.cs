@@ -44,7 +44,8 @@ public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposabl
         Config = options.LoadConfig();
         _ownsIdentity = options.SharedIdentity is null;
         _identity = options.Simulated is null ? options.SharedIdentity ?? options.LoadIdentity(Config) : null;
-        ClientEnvironment = options.Simulated ?? new SystemEnvironment(DataPlaneOptions.From(Config, _identity!));
+        ClientEnvironment = options.Simulated
+            ?? new SystemEnvironment(DataPlaneOptions.From(Config, _identity!) with { GetMap = () => _objecter!.Map });
         _logger = options.LoggerFactory.CreateLogger<CairnClient>();
         Monitors = ClientEnvironment.CreateMonitorSession(Config, _logger);
         _objecter = new OsdObjecter(ObjecterOptions.From(Config), ClientEnvironment, _logger);

@@ -31,33 +31,57 @@ public sealed class VolumeAttacher(string? controlSocket = null)
             ReadOnly = options.IsReadOnly,
             TakeOver = options.BreakLock,
         };
-        return ToAttachment(await CallAsync(
-            daemon => daemon.AttachAsync(request, cancellationToken: cancellationToken).ResponseAsync, mayStart: true, cancellationToken)
-            .NoContext());
+        if (options.Passphrase is not { } passphrase)
+        {
+            return await AttachAsync(request, cancellationToken).NoContext();
+        }
+
+        VolumeEncryption.ValidatePassphrase(passphrase);
+        IReadOnlyList<VolumeAttachment> before = await ListAsync(mayStart: true, cancellationToken).NoContext();
+        VolumeAttachment attached = await AttachAsync(request, cancellationToken).NoContext();
+        try
+        {
+            return await LuksMapping.OpenAsync(attached, passphrase, cancellationToken).NoContext();
+        }
+        catch (Exception e) when (e is IOException or VolumeException && !before.Any(d => d.Device == attached.Device))
+        {
+            // Otherwise a wrong key would leave the volume locked by this host. The original error is the one that helps.
+            await Task.WhenAny(DetachAsync(new DetachRequest { Volume = attached.Volume, Id = attached.Id }, cancellationToken))
+                .NoContext();
+            throw;
+        }
     }
 
     /// <summary>Detaches a volume, and returns when its device has been removed.</summary>
     /// <param name="force">Whether to detach it even if it is in use or the cluster is unreachable. Its users get I/O errors.</param>
-    public Task DetachAsync(string volume, bool force = false, CancellationToken cancellationToken = default) => CallAsync(
-        daemon => daemon.DetachAsync(new() { Volume = volume, Force = force }, cancellationToken: cancellationToken).ResponseAsync,
-        mayStart: false,
-        cancellationToken);
+    public async Task DetachAsync(string volume, bool force = false, CancellationToken cancellationToken = default)
+    {
+        IReadOnlyList<VolumeAttachment> all = await ListAsync(cancellationToken).NoContext();
+        if (all.FirstOrDefault(d => d.Volume == volume || d.Volume + SharedSuffix == volume) is { } device)
+        {
+            await LuksMapping.CloseAsync(device, force, cancellationToken).NoContext();
+        }
+
+        await DetachAsync(new DetachRequest { Volume = volume, Force = force }, cancellationToken).NoContext();
+    }
 
     /// <summary>Removes exactly this device unless it is in use, even if another attached volume has had the same name.</summary>
-    public Task RemoveAsync(VolumeAttachment device, CancellationToken cancellationToken = default) => CallAsync(
-        daemon => daemon.DetachAsync(new() { Volume = device.Volume, Id = device.Id }, cancellationToken: cancellationToken).ResponseAsync,
-        mayStart: false,
-        cancellationToken);
+    public async Task RemoveAsync(VolumeAttachment device, CancellationToken cancellationToken = default)
+    {
+        await LuksMapping.CloseAsync(device, force: false, cancellationToken).NoContext();
+        if (device.ProblemCode != ErrorCode.VolumeMounted.GetName())
+        {
+            await DetachAsync(new DetachRequest { Volume = device.Volume, Id = device.Id }, cancellationToken).NoContext();
+        }
+    }
+
+    /// <summary>Grows the decrypted device of an encrypted volume to the volume's size. Other devices grow by themselves.</summary>
+    public static Task<VolumeAttachment> GrowAsync(VolumeAttachment device, CancellationToken cancellationToken = default) =>
+        LuksMapping.GrowAsync(device, cancellationToken);
 
     /// <summary>Lists the volumes that are attached to this host.</summary>
-    public async Task<IReadOnlyList<VolumeAttachment>> ListAsync(CancellationToken cancellationToken = default)
-    {
-        ListAttachedReply reply = await CallAsync(
-            daemon => daemon.ListAttachedAsync(new(), cancellationToken: cancellationToken).ResponseAsync,
-            mayStart: false,
-            cancellationToken).NoContext();
-        return [.. reply.Volumes.Select(ToAttachment)];
-    }
+    public Task<IReadOnlyList<VolumeAttachment>> ListAsync(CancellationToken cancellationToken = default) =>
+        ListAsync(mayStart: false, cancellationToken);
 
     /// <summary>
     /// Flushes and freezes the file systems on attached volumes, and runs an action, such as creating a snapshot. The file systems are
@@ -66,6 +90,21 @@ public sealed class VolumeAttacher(string? controlSocket = null)
     /// <returns>Whether the file systems stayed frozen until the action had completed.</returns>
     public Task<bool> RunWhileFrozenAsync(IEnumerable<string> volumes, Func<Task> action, CancellationToken cancellationToken = default) =>
         CallAsync(daemon => FreezeAsync(daemon, volumes, action, cancellationToken), mayStart: false, cancellationToken);
+
+    private async Task<IReadOnlyList<VolumeAttachment>> ListAsync(bool mayStart, CancellationToken cancellationToken) =>
+    [
+        .. (await CallAsync(
+            daemon => daemon.ListAttachedAsync(new(), cancellationToken: cancellationToken).ResponseAsync, mayStart, cancellationToken)
+            .NoContext()).Volumes.Select(ToAttachment),
+    ];
+
+    private async Task<VolumeAttachment> AttachAsync(AttachRequest request, CancellationToken cancellationToken) =>
+        ToAttachment(await CallAsync(
+            daemon => daemon.AttachAsync(request, cancellationToken: cancellationToken).ResponseAsync, mayStart: true, cancellationToken)
+            .NoContext());
+
+    private Task<DetachReply> DetachAsync(DetachRequest request, CancellationToken cancellationToken) => CallAsync(
+        daemon => daemon.DetachAsync(request, cancellationToken: cancellationToken).ResponseAsync, mayStart: false, cancellationToken);
 
     private static async Task<bool> FreezeAsync(
         HostVolumes.HostVolumesClient daemon, IEnumerable<string> volumes, Func<Task> action, CancellationToken cancellationToken)
@@ -86,12 +125,12 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         }
     }
 
-    private static VolumeAttachment ToAttachment(AttachedVolume attached) => new(
+    private static VolumeAttachment ToAttachment(AttachedVolume attached) => LuksMapping.Resolve(new(
         attached.Volume, attached.Path, attached.Device, (long)attached.Size, attached.ReadOnly, attached.Shared, attached.Problem,
         ErrorCodes.FromNumber(attached.ErrorNumber)?.GetName())
     {
         Id = attached.Id,
-    };
+    });
 
     /// <returns>False if systemd is not running or the unit cannot be started.</returns>
     private static async Task<bool> TryStartServiceAsync(CancellationToken cancellationToken)
@@ -148,6 +187,12 @@ public sealed record VolumeAttachOptions
 
     /// <summary>Whether to take over the exclusive lock from its owner, which can then no longer write.</summary>
     public bool BreakLock { get; init; }
+
+    /// <summary>
+    /// The key of a volume in the LUKS format, or null. The attachment then describes the decrypted device. The volume is never formatted;
+    /// see <see cref="VolumeEncryption.FormatLuksAsync"/>.
+    /// </summary>
+    public byte[]? Passphrase { get; init; }
 }
 
 /// <summary>A volume that is attached to this host as a block device.</summary>
@@ -164,4 +209,7 @@ public sealed record VolumeAttachment(
 {
     /// <summary>See <see cref="VolumeInfo.Id"/>.</summary>
     public string Id { get; init; } = "";
+
+    /// <summary>If this is the decrypted device of an encrypted volume, /dev/mapper/cairn=POOL=NAME: the device beneath it.</summary>
+    public VolumeAttachment? Encrypted { get; init; }
 }

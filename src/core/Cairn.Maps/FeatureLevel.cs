@@ -37,6 +37,9 @@ public static class FeatureLevel
     /// <summary>The monitors add grants to the clients of several hosts in one step.</summary>
     public const uint HostGrants = 13;
 
+    /// <summary>The monitors store secrets, and the map has the connection mode and the other encryption settings.</summary>
+    public const uint Encryption = 14;
+
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = HostGrants;
+    public const uint Latest = Encryption;
 }

@@ -41,6 +41,8 @@ public sealed record MonitorState
 
     public Keys.CertificateRegistry Certificates { get; init; } = Keys.CertificateRegistry.Empty;
 
+    public Secrets.SecretStore Secrets { get; init; } = State.Secrets.SecretStore.Empty;
+
     /// <summary>The cluster log: who ran which command, and when the health changed.</summary>
     public ClusterLog Log { get; init; } = ClusterLog.Empty;
 

@@ -50,6 +50,7 @@ public static class MonitorStateCodec
             state.Mutes.Select(m => new Mute { Code = m.Key, UntilUnixMs = m.Value.UntilUnixMs, Sticky = m.Value.Sticky }));
         snapshot.Log.AddRange(state.Log.GetRecords());
         snapshot.Certificates.AddRange(state.Certificates.All);
+        snapshot.Secrets.AddRange(state.Secrets.All);
         snapshot.LogNewest = state.Log.Newest;
         snapshot.Crashes.AddRange(state.Crashes.Reports);
         snapshot.Operations.AddRange(state.Operations.Records.Values);
@@ -98,6 +99,7 @@ public static class MonitorStateCodec
             Config = state.Config.SetItems(snapshot.Config.Select(c => KeyValuePair.Create(new ConfigKey(c.Section, c.Name), c.Value))),
             Mutes = state.Mutes.SetItems(snapshot.Mutes.Select(m => KeyValuePair.Create(m.Code, new HealthMute(m.UntilUnixMs, m.Sticky)))),
             Certificates = Keys.CertificateRegistry.Restore(snapshot.Certificates),
+            Secrets = Secrets.SecretStore.Create(snapshot.Secrets),
             Log = ClusterLog.Restore(snapshot.Log, snapshot.LogNewest),
             Volumes = Volumes.VolumeCatalog.FromWire(snapshot),
             Operations = new(snapshot.Operations.ToImmutableSortedDictionary(static r => r.Id, static r => r)),

@@ -78,13 +78,14 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
     {
         ErrorCode.VolumeNotFound or ErrorCode.SnapshotNotFound or ErrorCode.PoolNotFound or ErrorCode.ClientNotFound => StatusCode.NotFound,
         ErrorCode.VolumeExists or ErrorCode.SnapshotExists or ErrorCode.VolumeAttached => StatusCode.AlreadyExists,
-        ErrorCode.InvalidArgument or ErrorCode.InvalidName => StatusCode.InvalidArgument,
+        ErrorCode.InvalidArgument or ErrorCode.InvalidName or ErrorCode.WrongKey => StatusCode.InvalidArgument,
         ErrorCode.PermissionDenied => StatusCode.PermissionDenied,
         ErrorCode.LimitExceeded or ErrorCode.QuotaExceeded or ErrorCode.NoSpace => StatusCode.ResourceExhausted,
         ErrorCode.VolumeBusy or ErrorCode.ConcurrentChange => StatusCode.Aborted,
         ErrorCode.ConfirmationRequired => StatusCode.Aborted, // Another call has just expanded the volume further.
         ErrorCode.VolumeInUse or ErrorCode.VolumeMounted or ErrorCode.VolumeFenced or ErrorCode.VolumeDamaged or ErrorCode.VolumeRestoring
-            or ErrorCode.VolumeIncomplete or ErrorCode.UpgradeRequired or ErrorCode.IoError => StatusCode.FailedPrecondition,
+            or ErrorCode.VolumeIncomplete or ErrorCode.UpgradeRequired or ErrorCode.IoError
+            or ErrorCode.NotEmpty => StatusCode.FailedPrecondition,
         _ => StatusCode.Unavailable,
     };
 

@@ -27,11 +27,19 @@ internal static class DeviceClassDetector
     /// <summary>Returns the directory in <c>/sys</c> that describes a block device, or null if the path is not a block device.</summary>
     public static string? FindSysfsDirectory(string device) => FindDevice(device, includeBackingDevice: false)?.FullName;
 
+    /// <summary>Whether the device with this directory in <c>/sys</c> is the mapping of an OSD's LUKS device.</summary>
+    public static bool IsDecryptedStore(string device) => Path.Combine(device, "dm/name") is var name && File.Exists(name)
+        && File.ReadAllText(name).StartsWith(Encryption.EncryptedDisks.NamePrefix, StringComparison.Ordinal);
+
     /// <summary>Finds the device in <c>/sys</c>.</summary>
     private static DirectoryInfo? FindDevice(string dataDirectory)
     {
         string block = Path.Combine(dataDirectory, "block");
-        return FindDevice(File.Exists(block) ? block : dataDirectory, includeBackingDevice: true);
+        DirectoryInfo? device = FindDevice(File.Exists(block) ? block : dataDirectory, includeBackingDevice: true);
+        return device is not null && IsDecryptedStore(device.FullName)
+            && Directory.GetDirectories($"{device.FullName}/slaves") is [var disk]
+            ? Directory.ResolveLinkTarget(disk, returnFinalTarget: true) as DirectoryInfo
+            : device;
     }
 
     /// <param name="includeBackingDevice">Whether to return the backing device if the path is a file or directory.</param>

@@ -16,6 +16,7 @@ using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Metrics;
 using Cairn.Osd.Commands;
+using Cairn.Osd.Encryption;
 using Cairn.Osd.Heartbeats;
 using Cairn.Osd.Maps;
 using Cairn.Osd.Memory;
@@ -123,7 +124,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _storedMap = PersistentMapStore.ReadNewest(store);
         _mapStore = new PersistentMapStore(store);
         _fetcher = new MapFetcher(monitors);
-        dataPlane = dataPlane with { RefusalReason = GetRefusalReason, HasCapabilities = HasAnyAccess };
+        dataPlane = dataPlane with { RefusalReason = GetRefusalReason, HasCapabilities = HasAnyAccess, GetMap = () => NewestMap };
         var connector = new DataConnector(dataPlane);
         HostPort? clusterAddress = PeerAddressSelector.SelectClusterAddress(
             options.ClusterNetworks, options.DataAddress, PeerAddressSelector.ListLocalAddresses());
@@ -255,6 +256,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             SuperviseAsync(_reports.RunAsync(_stopping.Token)),
             SuperviseAsync(_statsReporter.RunAsync(_stopping.Token)),
             SuperviseAsync(RunTickLoopAsync(_stopping.Token)),
+            SuperviseAsync(RotateDiskKeysAsync(_stopping.Token)),
             SuperviseAsync(RunWatchdogAsync(_stopping.Token)),
             SuperviseAsync(AbortOnStoreFailureAsync(_stopping.Token)));
 
@@ -353,6 +355,12 @@ internal sealed class OsdDaemon : IAsyncDisposable
             throw new OsdStartException(ErrorCode.OsdNotFound, reason);
         }
 
+        // An attacker could have replaced the LUKS header with a plain store that has the same identity.
+        if (map.Encryption.EncryptedOsds.Contains(id) && EncryptedDisks.GetDevices(Config.Config) is [])
+        {
+            throw new OsdStartException(ErrorCode.StoreMismatch, $"osd.{id} is encrypted, but its osd_luks_block is not set");
+        }
+
         OsdState self = map.GetOsd(_options.Id)!;
         if (self.Uuid != _store.Identity.OsdUuid)
         {
@@ -362,6 +370,12 @@ internal sealed class OsdDaemon : IAsyncDisposable
                 + $"{_store.Identity.OsdUuid}");
         }
     }
+
+    private Task RotateDiskKeysAsync(CancellationToken stopping) => EncryptedDisks.GetDevices(Config.Config) is [_, ..] devices
+        ? new DiskKeyRotator(
+            new(_store.Identity, devices, new MonitorDiskKeyStore(_monitors)), () => _maps.Newest.Encryption, Time, _logger)
+            .RunAsync(stopping)
+        : Task.CompletedTask;
 
     private async Task RunTickLoopAsync(CancellationToken stopping)
     {

@@ -117,4 +117,7 @@ internal static partial class OsdLog
 
     [LoggerMessage(3071, LogLevel.Information, "converting the store to the current format; this can be interrupted safely")]
     public static partial void ConvertingStore(this ILogger logger);
+
+    [LoggerMessage(3072, LogLevel.Warning, "cannot replace the disk key; retrying: {Reason}")]
+    public static partial void KeyRotationFailed(this ILogger logger, string reason);
 }

@@ -12,14 +12,13 @@ public sealed partial class OptionCatalog
             "ms_mode",
             OptionKind.Choice,
             "crc",
-            "Connection mode for the data plane. 'secure' encrypts all traffic with TLS 1.3. 'crc' authenticates peers with the same "
-            + "certificates but sends checksummed frames unencrypted; use it only on trusted networks.")
+            "Connection mode for the data plane until 'cairn encryption set-mode' has set one for the cluster. 'secure' encrypts all "
+            + "traffic with TLS 1.3. 'crc' authenticates peers with the same certificates but sends checksummed frames unencrypted.")
         {
             Choices = ["crc", "secure"],
         },
         new("ms_local_sockets", OptionKind.Flag, "true",
-            "Use Unix domain sockets instead of TCP for data-plane connections within a host, which reduces CPU usage. "
-            + "Applies only if ms_mode is 'crc'."),
+            "Use Unix domain sockets instead of TCP for data-plane connections within a host, which reduces CPU usage."),
         new("tls_dir", OptionKind.Text, "$cluster_dir/tls",
             "Directory that contains the CA certificate (ca.crt), and the certificate and key (NAME.crt, "
             + "NAME.key) of each entity on this host."),

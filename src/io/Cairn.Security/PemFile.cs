@@ -56,7 +56,9 @@ public static class PemFile
         }
     }
 
-    internal static void Write(string path, FileMode mode, string text, bool isSecret)
+    /// <summary>Writes a file, and flushes it to disk.</summary>
+    /// <inheritdoc cref="Replace" path="/param"/>
+    public static void Write(string path, FileMode mode, string text, bool isSecret)
     {
         using FileStream file = new(path, new FileStreamOptions { Mode = mode, Access = FileAccess.Write, UnixCreateMode = OwnerOnly });
         if (!isSecret)

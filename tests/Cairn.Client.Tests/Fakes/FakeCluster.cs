@@ -1,4 +1,6 @@
 using System.Collections.Immutable;
+using System.Net;
+using System.Net.Sockets;
 using Cairn.Client.Objecter;
 using Cairn.Common;
 using Cairn.Crush;
@@ -74,6 +76,25 @@ internal sealed partial class FakeCluster : IAsyncDisposable
         Osds = Osds.SetItem(osd, new FakeOsd(osd, Objects, OptionsOf(EntityName.Osd(osd), mode)));
         Publish(
             CreateNextMap(map => WithOsd(map, osd, s => s with { UpFrom = map.Epoch.Next, DataAddress = Osds[osd].Address.ToString() })));
+    }
+
+    /// <summary>Points the map at a listener that offers only crc, as an OSD of an older release or an attacker would.</summary>
+    public IDisposable ImpersonateOsdInCrcMode(int osd)
+    {
+        TcpListener listener = new(IPAddress.Loopback, 0);
+        listener.Start();
+        _ = Task.Run(async () =>
+        {
+            while (true)
+            {
+                using Socket socket = await listener.AcceptSocketAsync();
+                await socket.ReceiveAsync(new byte[8]);
+                await socket.SendAsync("CAIRN\u0001\u0001\n"u8.ToArray());
+            }
+        });
+        Publish(
+            CreateNextMap(map => WithOsd(map, osd, s => s with { UpFrom = map.Epoch.Next, DataAddress = $"{listener.LocalEndpoint}" })));
+        return listener;
     }
 
     public static OsdMap WithOsd(OsdMap map, int osd, Func<OsdState, OsdState> edit) =>

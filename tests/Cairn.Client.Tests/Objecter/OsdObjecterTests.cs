@@ -414,10 +414,10 @@ public class OsdObjecterTests
     [Fact]
     public async Task Volume_operations_wait_for_an_OSD_that_has_the_wrong_mode()
     {
-        await using FakeCluster cluster = new(1);
+        await using FakeCluster cluster = new(1, clientMode: DataPlaneMode.Secure);
         PoolContext volume = cluster.Pool.WithNamespace("volume:v");
         await volume.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout);
-        await cluster.RestartOsdAsync(0, DataPlaneMode.Secure);
+        using IDisposable old = cluster.ImpersonateOsdInCrcMode(0);
         Task<byte[]> reading = volume.ReadAsync("o");
         Task writing = volume.WriteFullAsync("p", new byte[] { 2 });
         Task finding = volume.FindObjectsAsync(["o"], CancellationToken.None);
@@ -455,6 +455,7 @@ public class OsdObjecterTests
     public async Task An_OSD_with_the_wrong_mode_causes_an_error_instead_of_a_wait()
     {
         await using FakeCluster cluster = new(1, clientMode: DataPlaneMode.Secure);
+        using IDisposable old = cluster.ImpersonateOsdInCrcMode(0);
         CairnException e = await Assert.ThrowsAsync<CairnException>(
             () => cluster.Pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout));
         Assert.Contains("osd.0", e.Message, StringComparison.Ordinal);

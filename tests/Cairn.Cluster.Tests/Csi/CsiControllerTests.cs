@@ -35,6 +35,19 @@ public sealed class CsiControllerTests(CsiCluster csi) : IClassFixture<CsiCluste
     }
 
     [Fact]
+    public async Task The_header_of_an_encrypted_volume_comes_on_top_of_its_capacity_and_its_clones_must_be_encrypted()
+    {
+        static CreateVolumeRequest Encrypted(CreateVolumeRequest request) => new(request) { Parameters = { ["encrypted"] = "true" } };
+        Cairn.Csi.Wire.Volume volume = (await csi.Controller.CreateVolumeAsync(Encrypted(Request("luks")))).Volume;
+        Assert.Equal((32 * MiB, 48 * MiB), (volume.CapacityBytes, (await csi.Pool.GetAsync("luks")).Size));
+
+        string snapshot = await csi.SnapshotAsync(volume.VolumeId, "of-luks");
+        await AssertFailsAsync(StatusCode.InvalidArgument, csi.Controller.CreateVolumeAsync(Request("plain-clone", source: snapshot)));
+        CreateVolumeResponse clone = await csi.Controller.CreateVolumeAsync(Encrypted(Request("luks-clone", source: snapshot)));
+        Assert.Equal(32 * MiB, clone.Volume.CapacityBytes);
+    }
+
+    [Fact]
     public async Task Bad_requests_get_the_status_codes_of_the_specification()
     {
         Controller.ControllerClient client = csi.Controller;

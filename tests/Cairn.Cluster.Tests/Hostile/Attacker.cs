@@ -11,6 +11,7 @@ using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.DataPlane.Handshake;
 using Cairn.Messaging.DataPlane.Transport;
 using Cairn.Messaging.DataPlane.Wire;
+using Cairn.Messaging.Tests.DataPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
@@ -117,7 +118,7 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         try
         {
             await socket.ConnectAsync(_data.Host, _data.Port, stop);
-            await new Handshaker(socket, new SocketChannel(socket), _data, DataPlaneOptions.From(config, _identity))
+            await new Handshaker(new SocketChannel(socket), _data, DataPlaneOptions.From(config, _identity))
                 .InitiateAsync(null, stop);
         }
         finally

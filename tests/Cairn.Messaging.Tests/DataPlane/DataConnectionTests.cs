@@ -184,17 +184,6 @@ public class DataConnectionTests : IDisposable
     }
 
     [Theory]
-    [InlineData(DataPlaneMode.Crc, DataPlaneMode.Secure)]
-    [InlineData(DataPlaneMode.Secure, DataPlaneMode.Crc)]
-    public async Task A_mode_mismatch_is_reported(DataPlaneMode server, DataPlaneMode client)
-    {
-        await using DataListener listener = Listen(server, _ => new RecordingHandler());
-        HandshakeException e = await Assert.ThrowsAsync<HandshakeException>(
-            () => ConnectAsync(client, listener.Address, Osd, new RecordingHandler()));
-        Assert.Equal(HandshakeFailure.WrongMode, e.Reason);
-    }
-
-    [Theory]
     [InlineData(DataPlaneMode.Crc)]
     [InlineData(DataPlaneMode.Secure)]
     public async Task A_certificate_from_another_CA_is_rejected(DataPlaneMode mode)
@@ -545,7 +534,7 @@ public class DataConnectionTests : IDisposable
         Socket socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         await socket.ConnectAsync(IPAddress.Loopback, listener.Address.Port);
         SocketChannel channel = new(socket);
-        await new Handshaker(socket, channel, listener.Address, _cluster.CreateOptions(Admin)).InitiateAsync(Osd, CancellationToken.None);
+        await new Handshaker(channel, listener.Address, _cluster.CreateOptions(Admin)).InitiateAsync(Osd, CancellationToken.None);
         byte[] frame = new byte[FramePreamble.Bytes];
         FramePreamble.Write(frame, [], payload, 0);
         await channel.SendAsync(frame, CancellationToken.None);

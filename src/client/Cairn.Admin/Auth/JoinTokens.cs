@@ -60,7 +60,7 @@ internal static class JoinTokens
             Fsid = ByteString.CopyFrom(config.Fsid.ToByteArray(bigEndian: true)),
             Monitors = { map.Monitors.Version > 0 ? map.Monitors.Members.Select(m => m.Address) : config.MonitorHosts.Select(h => $"{h}") },
             TrustedCas = { monitors.Identity.TrustedCas.Encode() },
-            MsMode = config.GetText("ms_mode"),
+            MsMode = Encryption.EncryptionAdmin.GetMode(monitors, map),
         };
     }
 

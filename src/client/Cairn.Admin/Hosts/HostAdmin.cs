@@ -33,6 +33,14 @@ public sealed class HostAdmin
         _monitors.ApplyAsync(
             new() { HostGrant = new() { Hosts = { HostEnrollment.GetClient(host).Id }, Pools = { pool } } }, cancellationToken);
 
+    /// <summary>
+    /// Locks out a stolen host by revoking the certificates of its OSDs, its client and its monitor, even if they are running. Its
+    /// encrypted disks can then no longer be unlocked. <see cref="AddAsync"/> readmits it.
+    /// </summary>
+    /// <returns>The entities whose certificates were revoked. Keys of other clients that the host may have had are not known.</returns>
+    public Task<IReadOnlyList<string>> RevokeAsync(string host, bool confirm, CancellationToken cancellationToken = default) =>
+        HostEnrollment.RevokeAsync(_monitors, host, confirm, cancellationToken);
+
     /// <summary>Lists the hosts by name.</summary>
     public async Task<IReadOnlyList<HostInfo>> ListAsync(CancellationToken cancellationToken = default)
     {

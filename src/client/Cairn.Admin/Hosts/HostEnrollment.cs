@@ -93,6 +93,36 @@ internal static class HostEnrollment
         return daemons;
     }
 
+    public static async Task<IReadOnlyList<string>> RevokeAsync(
+        MonitorConnection monitors, string host, bool confirm, CancellationToken cancellationToken)
+    {
+        // An OSD that has never booted has no location, but the host's client may have created it to obtain a key.
+        string[] List(OsdMap map, bool withUnplaced) =>
+        [
+            .. map.Auth.Keys.Where(client => client == $"client.{host}" && host != "admin"),
+            .. map.GetOsdIds().Where(o => map.GetHostName(o.Value) is { } name ? name == host : withUnplaced).Select(static o => $"{o}"),
+            .. map.Monitors.Members.Where(m => m.Name == host.Replace('.', '-')).Select(static m => $"mon.{m.Name}"),
+        ];
+        string[] known = List(await monitors.GetMapAsync(cancellationToken), withUnplaced: false);
+        if (known is [] || !confirm)
+        {
+            throw known is [] ? new AdminException(ErrorCode.HostNotFound, $"host '{host}' does not exist; see 'cairn host ls'")
+                : new AdminException(
+                    ErrorCode.ConfirmationRequired,
+                    $"this would disconnect {string.Join(", ", known)} immediately; pass --yes-i-really-mean-it to confirm");
+        }
+
+        // The client comes first, and the list is read again, because it can create OSDs until it has been revoked.
+        List<string> revoked = [];
+        while (List(await monitors.GetMapAsync(cancellationToken), withUnplaced: true).Except(revoked).FirstOrDefault() is { } entity)
+        {
+            await monitors.ApplyAsync(new() { AuthRevoke = new() { Entity = entity, Confirm = true } }, cancellationToken);
+            revoked.Add(entity);
+        }
+
+        return revoked;
+    }
+
     /// <summary>In clusters from earlier releases, monitors are not named after their hosts.</summary>
     private static void ThrowIfMonitorHasOtherName(OsdMap map, string host)
     {

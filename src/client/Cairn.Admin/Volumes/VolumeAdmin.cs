@@ -33,6 +33,24 @@ public sealed class VolumeAdmin
         return await VolumePool.OpenAsync(client, client.OpenPool(pool).PoolName, cancellationToken);
     }
 
+    /// <summary>Attaches a volume to this host. If there is a passphrase and the volume is empty, it gets a LUKS header first.</summary>
+    /// <remarks>Only that step connects to the cluster from this process.</remarks>
+    public async Task<VolumeAttachment> AttachAsync(
+        VolumePath path, VolumeAttachOptions options, CancellationToken cancellationToken = default)
+    {
+        if (options is { Passphrase: { } passphrase, IsReadOnly: false } && path.Snapshot is null)
+        {
+            VolumePool pool = await OpenPoolAsync(path.Pool, cancellationToken);
+            await using Volume volume = await pool.OpenAsync(path.Name.Replace(":shared", ""), cancellationToken: cancellationToken);
+            if (await volume.FormatLuksAsync(passphrase, cancellationToken))
+            {
+                _monitors.Notify($"volume {path} was empty, and is now encrypted with this key");
+            }
+        }
+
+        return await new VolumeAttacher().AttachAsync($"{path}", options, cancellationToken);
+    }
+
     /// <summary>Lists volumes by pool and name.</summary>
     /// <param name="pool">The pool, or null for all pools that this client can access.</param>
     public async Task<IReadOnlyList<VolumeReport>> ListAsync(string? pool = null, CancellationToken cancellationToken = default)

@@ -34,6 +34,11 @@ internal static class HostCommands
         Define(
             "grant", "Allow a host to attach and serve the volumes of a pool.", Host, Text("pool", "Pool name."),
             (cli, host, pool) => cli.ShowAsync(cli.Admin.Hosts.GrantPoolAsync(host, pool, cli.Token))),
+        Define(
+            "revoke", "Lock out a stolen host: revoke the certificates of its client, its OSDs and its monitor.",
+            Host, Confirm("Confirm that the host's daemons are disconnected immediately."),
+            (cli, host, confirm) => cli.ShowAsync(cli.Admin.Hosts.RevokeAsync(host, confirm, cli.Token), static entities =>
+                [$"revoked {string.Join(", ", entities)}; if the host had other keys, such as that of client.admin, revoke those too"])),
         Define("ls", "List hosts.", cli => cli.ShowAsync(
             cli.Admin.Hosts.ListAsync(cli.Token),
             static hosts => TextTable.Format("HOST|>UP|>IN|>SIZE|>USED|STATE|OSDS", hosts, static h =>

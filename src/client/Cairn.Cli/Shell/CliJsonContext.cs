@@ -6,6 +6,7 @@ using Cairn.Admin.Bench;
 using Cairn.Admin.Config;
 using Cairn.Admin.Crush;
 using Cairn.Admin.Dev;
+using Cairn.Admin.Encryption;
 using Cairn.Admin.Files;
 using Cairn.Admin.Hosts;
 using Cairn.Admin.Monitors;
@@ -33,6 +34,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(CommandOutcome))]
 [JsonSerializable(typeof(CrushCompareView))]
 [JsonSerializable(typeof(DevClusterStatus))]
+[JsonSerializable(typeof(EncryptionStatus))]
 [JsonSerializable(typeof(ErrorView))]
 [JsonSerializable(typeof(EventInfo))]
 [JsonSerializable(typeof(HistoricOps))]

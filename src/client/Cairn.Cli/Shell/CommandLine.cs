@@ -68,7 +68,8 @@ internal static class CommandLine
             OsdCommands.Create(), HostCommands.Create(), OperationCommands.Create(), PoolCommands.Create(), VolumeCommands.Create(),
             PgCommands.Create(), ObjectCommands.Put, ObjectCommands.Get, ObjectCommands.List, ObjectCommands.Stat, ObjectCommands.Remove(),
             PgCommands.Scrub, StatusCommands.Wait, CrushFileCommands.Create(), BalancerCommands.Create(), BenchCommands.Create(),
-            ConfigCommands.Create(), AuthCommands.Create(), DevCommands.Create(),
+            ConfigCommands.Create(), AuthCommands.Create(), EncryptionCommands.Create(), EncryptionCommands.CreateSecret(),
+            DevCommands.Create(),
             CompleteCommand.Create(CreateRootCommand),
         };
         foreach (Option option in GlobalOptions.All)

@@ -31,14 +31,21 @@ internal static class AttachCommands
                 "--shared",
                 "Allow concurrent writes from other hosts that also attach the volume as shared, as cluster file systems require. "
                 + "Equivalent to POOL/NAME:shared."),
-            async (cli, path, readOnly, breakLock, shared) =>
+            LocalPath(
+                "--key-file FILE",
+                "Unlock an encrypted (LUKS) volume with the entire contents of this file, and print the path of the decrypted device. "
+                + "An empty volume is encrypted first. After a resize, run the command again to grow the device."),
+            async (cli, path, readOnly, breakLock, shared, keyFile) =>
             {
                 using ITimer notice = cli.Time.CreateTimer(
                     _ => cli.Notify("cairn-nbd is waiting for the cluster; see its log for details"), null, NoticeDelay,
                     Timeout.InfiniteTimeSpan);
-                VolumeAttachOptions options = new() { IsReadOnly = readOnly, IsShared = shared, BreakLock = breakLock };
-                await cli.Show(AttachedVolumeView.From(await new VolumeAttacher().AttachAsync($"{path}", options, cli.Token)),
-                    v => [v.Path]);
+                byte[]? key = keyFile is null ? null : Commands.EncryptionCommands.ReadKey(keyFile);
+                VolumeAttachOptions options = new() { IsReadOnly = readOnly, IsShared = shared, BreakLock = breakLock, Passphrase = key };
+                Task<VolumeAttachment> attaching = key is null
+                    ? new VolumeAttacher().AttachAsync($"{path}", options, cli.Token)
+                    : cli.Admin.Volumes.AttachAsync(path, options, cli.Token);
+                await cli.Show(AttachedVolumeView.From(await attaching), v => [v.Path]);
             }),
         Define(
             "detach", "Detach a volume from this host. Unmount it first.", Target,

@@ -47,7 +47,14 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
 
     public void ResetReconnectDelay() => _backoffMs = MinBackoffMs;
 
-    void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload) => OnFrame(frame, payload);
+    void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
+    {
+        OnFrame(frame, payload);
+        if (connection.HasOutdatedMode)
+        {
+            connection.Close(); // The session reconnects and resends.
+        }
+    }
 
     void IFrameHandler.OnClosed(DataConnection connection, Exception? reason) => OnClosed(connection, reason);
 

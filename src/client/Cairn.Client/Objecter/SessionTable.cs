@@ -30,7 +30,7 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
         return session;
     }
 
-    /// <summary>Closes the sessions with OSD incarnations that are no longer in the map.</summary>
+    /// <summary>Closes the sessions with OSD incarnations that are no longer in the map, and connections in another mode.</summary>
     public void CloseStaleSessions(OsdMap map)
     {
         foreach (OsdSession session in _sessions.Values.ToList())
@@ -40,6 +40,10 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
                 session.IsRetired = true;
                 _sessions.Remove(session.Osd);
                 session.Connection?.Close();
+            }
+            else if (session.Connection is { HasOutdatedMode: true } connection)
+            {
+                connection.Close();
             }
         }
     }

@@ -130,6 +130,12 @@ public enum ErrorCode
     /// <summary>The client is on the blocklist.</summary>
     Blocklisted = 308,
 
+    /// <summary>The key does not unlock the device or volume, or is not the cluster's recovery key.</summary>
+    WrongKey = 309,
+
+    /// <summary>The operation needs a recovery key, and none has been created or specified.</summary>
+    RecoveryKeyRequired = 310,
+
     /// <summary>No monitor responded, or the monitors have no quorum.</summary>
     MonitorUnreachable = 400,
 

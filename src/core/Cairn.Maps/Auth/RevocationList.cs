@@ -34,8 +34,11 @@ public sealed record RevocationList
     /// <summary>The join tokens that have not been used yet.</summary>
     public ImmutableArray<JoinTokenEntry> JoinTokens { get; init; } = [];
 
+    /// <summary>The encryption settings, or null if none has ever been set. See <see cref="OsdMap.Encryption"/>.</summary>
+    public EncryptionPolicy? Encryption { get; init; }
+
     /// <summary>Whether the list is empty, in which case older releases that do not support it can still run.</summary>
-    public bool IsEmpty => Generations.IsEmpty && Keys.IsEmpty && TrustedCas is null && JoinTokens.IsEmpty;
+    public bool IsEmpty => Generations.IsEmpty && Keys.IsEmpty && TrustedCas is null && JoinTokens.IsEmpty && Encryption is null;
 
     /// <summary>Whether the entity's certificate of that generation was revoked.</summary>
     /// <param name="keyId">The ID of the certificate's key, or 0 if it is unknown.</param>
@@ -61,6 +64,7 @@ public sealed record RevocationList
             static g => g.Entity, static g => g.MinGeneration, StringComparer.Ordinal),
         Keys = Empty.Keys.Union(wire.RevokedKeys.Select(static k => (k.Entity, k.KeyId))),
         TrustedCas = wire.TrustedCas,
+        Encryption = wire.Encryption,
         JoinTokens = [.. wire.JoinTokens],
     };
 
@@ -68,6 +72,7 @@ public sealed record RevocationList
     {
         Generations = { Generations.Select(static g => new KeyGeneration { Entity = g.Key, MinGeneration = g.Value }) },
         TrustedCas = TrustedCas,
+        Encryption = Encryption,
         JoinTokens = { JoinTokens },
         RevokedKeys = { Keys.Select(static k => new RevokedKey { Entity = k.Entity, KeyId = k.KeyId }) },
     };

@@ -32,6 +32,7 @@ internal sealed class Draft
         Config = previousState.Config;
         Mutes = previousState.Mutes;
         Certificates = previousState.Certificates;
+        Secrets = previousState.Secrets;
         Log = previousState.Log;
         Crashes = previousState.Crashes;
         Volumes = previousState.Volumes;
@@ -85,6 +86,8 @@ internal sealed class Draft
     public ImmutableSortedDictionary<string, HealthMute> Mutes { get; set; }
 
     public Keys.CertificateRegistry Certificates { get; set; }
+
+    public Secrets.SecretStore Secrets { get; set; }
 
     public ClusterLog Log { get; set; }
 

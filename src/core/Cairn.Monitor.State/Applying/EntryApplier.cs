@@ -126,6 +126,7 @@ internal static class EntryApplier
             Config = draft.Config,
             Mutes = draft.Mutes,
             Certificates = draft.Certificates,
+            Secrets = draft.Secrets,
             Log = TrimLog(draft),
             Crashes = draft.Crashes,
             Volumes = draft.Volumes,

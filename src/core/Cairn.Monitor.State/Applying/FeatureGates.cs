@@ -82,6 +82,11 @@ public static class FeatureGates
     /// </summary>
     public const uint HostGrants = FeatureLevel.HostGrants;
 
+    /// <summary>
+    /// The monitors store secrets. Once the map has encryption settings, an OSD whose release would ignore them can no longer come up.
+    /// </summary>
+    public const uint Encryption = FeatureLevel.Encryption;
+
     /// <summary>The highest feature level that this release can apply.</summary>
     public const uint Latest = FeatureLevel.Latest;
 
@@ -98,6 +103,7 @@ public static class FeatureGates
         Publications => "volumes for Kubernetes",
         ErasureCoding => "erasure-coded pools",
         HostGrants => "adding hosts",
+        Encryption => "encrypted OSDs, secrets, changing the connection mode",
         _ => $"the features of level {level}",
     };
 

@@ -5,6 +5,7 @@ using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Operations;
+using Cairn.Monitor.State.Secrets;
 
 namespace Cairn.Monitor.State.Commands;
 
@@ -61,6 +62,9 @@ internal static class CommandDispatcher
         Command.ActionOneofCase.AuthCreateToken => JoinTokenHandler.Create(draft, command.AuthCreateToken),
         Command.ActionOneofCase.AuthRedeemToken => JoinTokenHandler.Redeem(draft, command.AuthRedeemToken),
         Command.ActionOneofCase.AuthSetTrustedCas => CaRotationHandler.SetTrustedCas(draft, command.AuthSetTrustedCas),
+        Command.ActionOneofCase.EncryptionSet => EncryptionHandler.Set(draft, command.EncryptionSet),
+        Command.ActionOneofCase.SecretPut => SecretHandler.Put(draft, command.SecretPut),
+        Command.ActionOneofCase.SecretRemove => SecretHandler.Remove(draft, command.SecretRemove),
 
         Command.ActionOneofCase.MonAdd => MonitorMembershipHandler.Add(draft, command.MonAdd),
         Command.ActionOneofCase.MonRemove => MonitorMembershipHandler.Remove(draft, command.MonRemove),

@@ -12,7 +12,7 @@ public static class HealthCodes
     private static readonly string[] Errors =
     [
         "MON_DISK_CRIT", "MON_HISTORY_LOST", "OSD_DIVERGENT_HISTORY", "OSD_FULL", "OSD_SCRUB_ERRORS", "PG_DAMAGED", "PG_ORPHANED",
-        "PG_RECOVERY_FULL",
+        "PG_RECOVERY_FULL", "OSD_KEY_MISSING",
     ];
 
     private static readonly string[] Warnings =
@@ -26,7 +26,7 @@ public static class HealthCodes
         "PG_BACKFILL_FULL", "PG_DEGRADED", "PG_NOT_DEEP_SCRUBBED", "PG_NOT_SCRUBBED", "POOL_BACKFILLFULL", "POOL_FULL", "POOL_NEAR_FULL",
         "POOL_NEAR_MAP_LIMIT", "POOL_NO_REDUNDANCY", "RECENT_CRASH", "SLOW_OPS", "TOO_FEW_OSDS", "TOO_MANY_PGS", "TOO_MANY_SNAPSHOTS",
         "VOLUME_CATALOG_UNAVAILABLE", "VOLUME_DAMAGED", "VOLUME_IO_BLOCKED", "VOLUME_OPERATION_INTERRUPTED",
-        "MON_CA_KEY_MISSING",
+        "MON_CA_KEY_MISSING", "NETWORK_UNENCRYPTED", "OSD_KEY_ROTATION_PENDING", "OSD_UNENCRYPTED", "RECOVERY_KEY_UNCONFIRMED",
     ];
 
     public static ImmutableSortedDictionary<string, HealthSeverity> All { get; } =

@@ -22,6 +22,7 @@ public static class HealthEvaluator
         CertificateHealth.CheckCaRotation(input, checks);
         CertificateHealth.CheckCaKeys(input, checks);
         CertificateHealth.CheckClientCertificate(input, checks);
+        EncryptionHealth.Check(input, checks);
         RejectedClientHealth.Check(input, checks);
         MetricsHealth.Check(input, checks);
         PoolHealth.Check(input, checks);

@@ -34,6 +34,9 @@ public sealed record HealthInput(
     /// <summary><c>mon_max_pg_per_osd</c>, or 0 for no limit.</summary>
     public uint MaxPgsPerOsd { get; init; }
 
+    /// <summary>The leader's <c>ms_mode</c>.</summary>
+    public Maps.Wire.ConnectionMode ConfiguredMode { get; init; }
+
     /// <summary>The time on the leader's wall clock, for certificate checks and for display.</summary>
     public long NowUnixMs { get; init; }
 

@@ -54,12 +54,14 @@ public static class CommandPolicy
             or Action.CrushSetTunables or Action.PgTempSet or Action.PrimaryTempSet or Action.UpmapSet or Action.BlocklistAdd
             or Action.BlocklistRemove or Action.MonRemove => (Write, Role.None),
         Action.MonAdd => (Write, Role.OsdHost),
+        Action.SecretPut or Action.SecretRemove => (Write, Role.None),
 
         // A client that can grant access can grant it to itself.
         Action.AuthCreateToken => (Access.All, Role.OsdHost | Role.VolumeHostIssuer),
         Action.AuthAdd => (Access.All, Role.VolumeHostIssuer),
         Action.AuthCaps or Action.AuthRemove or Action.AuthRevoke or Action.AuthRevokeOne or Action.AuthIssue
-            or Action.AuthSetTrustedCas or Action.AuthRedeemToken or Action.AuthRenew or Action.HostGrant => (Access.All, Role.None),
+            or Action.AuthSetTrustedCas or Action.AuthRedeemToken or Action.AuthRenew or Action.HostGrant
+            or Action.EncryptionSet => (Access.All, Role.None),
         _ => null,
     };
 

@@ -6,6 +6,7 @@ using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Daemons;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Secrets;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Keys;
@@ -21,7 +22,7 @@ internal static partial class KeyRevocationHandler
         ?? ChangeResult.Ok(
             $"revoked all certificates for {command.Entity}") with { Generation = RevokeCertificates(draft, command.Entity) };
 
-    /// <summary>Revokes the certificates of an entity that leaves the cluster.</summary>
+    /// <summary>Revokes the certificates of an entity that leaves the cluster, and destroys its secrets.</summary>
     /// <returns>A note to append to the command's message; usually empty.</returns>
     public static string RevokeOnRemoval(Draft draft, string entity)
     {
@@ -31,6 +32,7 @@ internal static partial class KeyRevocationHandler
         }
 
         draft.Certificates = draft.Certificates.Without(entity);
+        SecretHandler.RemoveAll(draft, entity);
         if (CheckFeatureSupport(draft) is not null)
         {
             return $"; its certificates were not revoked because some OSDs are running an older release; after the upgrade, "
@@ -133,7 +135,8 @@ internal static partial class KeyRevocationHandler
     /// <summary>Returns the reason why an OSD cannot boot, or null. An OSD that would accept revoked certificates must not serve.</summary>
     public static string? GetBootRefusal(Draft draft, OsdId osd, uint featureLevel) =>
         featureLevel < GetRequiredLevel(draft.Map)
-        ? $"{osd} is running an older release that does not support certificate revocation; upgrade it"
+        ? $"{osd} is running an older release that does not support "
+            + $"{(draft.Map.Revocations.Encryption is null ? "certificate revocation" : "the encryption settings")}; upgrade it"
         : null;
 
     /// <summary>
@@ -154,7 +157,8 @@ internal static partial class KeyRevocationHandler
 
     /// <summary>Returns the feature level that an OSD needs to enforce the revocation list.</summary>
     public static uint GetRequiredLevel(OsdMap map) =>
-        !map.Revocations.Keys.IsEmpty ? FeatureGates.Administration : !map.Revocations.IsEmpty ? FeatureGates.Operations : 0;
+        map.Revocations.Encryption is not null ? FeatureGates.Encryption
+        : !map.Revocations.Keys.IsEmpty ? FeatureGates.Administration : !map.Revocations.IsEmpty ? FeatureGates.Operations : 0;
 
     [GeneratedRegex("^((client|mon)\\.[A-Za-z0-9_-]{1,64}|osd\\.(0|[1-9][0-9]{0,8}))\\z")]
     private static partial Regex EntityNamePattern();

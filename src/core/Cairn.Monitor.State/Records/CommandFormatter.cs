@@ -100,6 +100,7 @@ public static partial class CommandFormatter
                 + $"{(create.Token?.KeepExisting == true ? " --keep-old" : "")}{FormatConfirmFlag(create.Confirm)}",
         Action.AuthRedeemToken => $"auth join (as {command.AuthRedeemToken.Entity})",
         Action.AuthSetTrustedCas => FormatRotation(command.AuthSetTrustedCas),
+        Action.EncryptionSet or Action.SecretPut or Action.SecretRemove => FormatEncryption(command),
         Action.MonAdd => $"mon {(command.MonAdd.IsMove ? "replace" : "add")} {command.MonAdd.Name} {command.MonAdd.Address}",
         Action.MonRemove => $"mon rm {command.MonRemove.Name}",
         _ => FormatNamespaceCommand(command, map) ?? CrushCommandFormatter.Format(command) ?? $"{command.ActionCase}",
@@ -136,6 +137,17 @@ public static partial class CommandFormatter
             $"snapshot schedule detach {FormatNamespace(map, command.SnapshotDetach.Namespace)} {command.SnapshotDetach.Snapshot}",
         Action.Volume => "volume (no target)", // VolumeCommandFormatter formats every valid one.
         _ => null,
+    };
+
+    private static string FormatEncryption(Command command) => command switch
+    {
+        { SecretPut.Name: var name } => $"secret put {name}",
+        { SecretRemove.Name: var name } => $"secret rm {name}",
+        { EncryptionSet: { HasMode: true } set } => $"encryption set-mode {Secrets.EncryptionHandler.FormatMode(set.Mode)}",
+        { EncryptionSet: { HasEncryptNewOsds: true } set } => $"encryption set-default {(set.EncryptNewOsds ? "on" : "off")}",
+        { EncryptionSet: { HasRecoveryKey: true } set } => $"encryption recovery-key create{(set.Replace ? " --replace" : "")}",
+        { EncryptionSet.HasConfirmedRecoveryKey: true } => "encryption recovery-key confirm",
+        _ => "encryption rotate",
     };
 
     private static string FormatFlags(ChangeFlags flags) =>

@@ -6,6 +6,7 @@ using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Operations;
+using Cairn.Monitor.State.Secrets;
 
 namespace Cairn.Monitor.State.Rescue;
 
@@ -84,13 +85,18 @@ public sealed class MonitorRecoveryPlan
     }
 
     /// <summary>Builds the state for a single monitor, with a new epoch that lists it as the only member.</summary>
-    public MonitorState BuildState(MonitorEntry monitor)
+    /// <param name="recoveryKeys">The private recovery keys, with which the monitor unseals the keys that OSDs present.</param>
+    public MonitorState BuildState(MonitorEntry monitor, IEnumerable<Google.Protobuf.ByteString>? recoveryKeys = null)
     {
         OsdMap map = Map;
         long clock = IsClockLost
             ? Math.Max(1, Math.Min(map.ModifiedUnixMs, GetEarliestExpiry(map)) - MaxClockLagMs)
             : _saved.ClockMs;
-        OsdMap next = (map with
+
+        // The saved disk keys may be outdated, and the lost monitors may have been stolen. A rotation takes care of both.
+        bool hasDiskKeys = map.Encryption.EncryptedOsds.Count > 0;
+        uint keyEpoch = hasDiskKeys ? Math.Max(map.Epoch.Value, _saved.Epoch.Value) + 1 : map.Encryption.KeyEpoch;
+        OsdMap next = (map.WithEncryption(e => e.KeyEpoch = keyEpoch) with
         {
             Monitors = MonitorMap.Create([monitor], map.Monitors.Version + MaxMembershipChanges),
             NewestSnapshot = CanHaveSnapshots(map) ? map.NewestSnapshot + MaxUnknownSnapshots : 0,
@@ -104,12 +110,18 @@ public sealed class MonitorRecoveryPlan
             Osds = Enumerable.Range(0, map.Osds.Length)
                 .Where(i => map.Osds[i] is not null)
                 .ToImmutableSortedDictionary(static i => new OsdId(i), i => BuildOsdRecord(new OsdId(i), map.Osds[i]!, clock)),
+            Secrets = SecretStore.Create(_saved.Secrets.All
+                .Where(secret => SecretHandler.HasOwner(map, secret) || (hasDiskKeys && secret.Owner == SecretStore.Monitors))
+                .Concat((hasDiskKeys ? recoveryKeys ?? [] : []).Select(
+                    (key, i) => new Secret { Owner = SecretStore.Monitors, Name = $"{next.Epoch}/{i}", Value = key }))),
             Volumes = (IsDivergent ? Volumes.VolumeCatalog.Empty : _saved.Volumes).Unload(map),
             Operations = _saved.Map?.Version == map.Version ? _saved.Operations : CancelOperations(map),
             StampUnixMs = map.ModifiedUnixMs,
             ClockMs = clock,
             ActiveFeatureLevel = Math.Max(
-                _saved.ActiveFeatureLevel, map.VolumeFences is null ? FeatureGates.LinearHistory : FeatureGates.VolumeCatalog),
+                _saved.ActiveFeatureLevel,
+                map.Revocations.Encryption is not null ? FeatureGates.Encryption
+                : map.VolumeFences is null ? FeatureGates.LinearHistory : FeatureGates.VolumeCatalog),
         };
     }
 

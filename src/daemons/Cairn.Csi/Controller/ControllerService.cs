@@ -14,10 +14,16 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     /// <summary>The ID of the volume or snapshot that the volume was cloned from.</summary>
     public const string SourceLabel = "csi/source";
 
+    /// <summary>Present if the volume must not be used without a key.</summary>
+    public const string EncryptedLabel = "csi/encrypted";
+
     /// <summary>A hash of the request that created the volume, by which a retry is distinguished from a conflict.</summary>
     private const string RequestLabel = "csi/request";
 
     private const string ClaimLabel = "csi/claim";
+
+    /// <summary>Returns the size that pods see. The LUKS header of an encrypted volume comes on top of it.</summary>
+    public static long GetCapacity(VolumeInfo volume) => volume.Size - GetOverhead(volume.Labels);
 
     public override Task<ControllerGetCapabilitiesResponse> ControllerGetCapabilities(
         ControllerGetCapabilitiesRequest request, ServerCallContext context) => Task.FromResult(new ControllerGetCapabilitiesResponse
@@ -45,8 +51,8 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         }
         catch (VolumeNotFoundException)
         {
-            (VolumeSource? source, long sourceBytes) = await FindSourceAsync(request.VolumeContentSource, token);
-            long size = VolumeParameters.GetSize(request.CapacityRange, Math.Max(minBytes, sourceBytes));
+            (VolumeSource? source, long sourceBytes) = await FindSourceAsync(request.VolumeContentSource, GetOverhead(labels), token);
+            long size = VolumeParameters.GetSize(request.CapacityRange, Math.Max(minBytes, sourceBytes)) + GetOverhead(labels);
             try
             {
                 volume = await pool.Provisioning.CreateAsync(name, size, settings with { Labels = labels }, source, token);
@@ -58,7 +64,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         }
 
         return volume.Labels.GetValueOrDefault(RequestLabel) == labels[RequestLabel]
-            && VolumeParameters.Contains(request.CapacityRange, volume.Size)
+            && VolumeParameters.Contains(request.CapacityRange, GetCapacity(volume))
             ? new() { Volume = ToWire(volume) }
             : throw Error(StatusCode.AlreadyExists, $"volume {volume} already exists with another size, source or parameters");
     }
@@ -167,11 +173,12 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         CapacityRange range = request.CapacityRange ?? throw Invalid("capacity_range is required");
         (VolumePool pool, VolumeInfo volume) =
             await cluster.GetAsync(ClusterVolumes.Parse(request.VolumeId, "volume_id"), GetToken(context));
-        long size = range.RequiredBytes == 0 ? volume.Size : VolumeParameters.GetSize(range, volume.Size);
+        long size = range.RequiredBytes == 0 ? volume.Size
+            : VolumeParameters.GetSize(range, GetCapacity(volume)) + GetOverhead(volume.Labels);
         volume = size > volume.Size ? await pool.ResizeAsync(volume, size, cancellationToken: GetToken(context)) : volume;
 
         // For a raw block device too, so that the claim shows the new size only once the pod can use it.
-        return new() { CapacityBytes = volume.Size, NodeExpansionRequired = true };
+        return new() { CapacityBytes = GetCapacity(volume), NodeExpansionRequired = true };
     }
 
     public override async Task<ControllerModifyVolumeResponse> ControllerModifyVolume(
@@ -221,6 +228,9 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         };
     }
 
+    private static int GetOverhead(IReadOnlyDictionary<string, string> labels) =>
+        labels.GetValueOrDefault(EncryptedLabel) is { Length: > 0 } ? VolumeEncryption.HeaderBytes : 0;
+
     private static Dictionary<string, string> CreateLabels(CreateVolumeRequest request)
     {
         const int MaxLabelLength = 255;
@@ -233,6 +243,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         {
             [RequestLabel] = CsiId.Hash(string.Join('\0', parameters.Select(static p => $"{p.Key}={p.Value}").Append(source))),
             [SourceLabel] = source,
+            [EncryptedLabel] = VolumeParameters.IsEncrypted(request.Parameters) ? "true" : "",
             [ClaimLabel] = claim[..Math.Min(claim.Length, MaxLabelLength)],
         };
     }
@@ -242,7 +253,8 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         : volume.WaitReason.Length > 0 ? new() { Abnormal = true, Message = $"I/O is blocked: {volume.WaitReason}" }
         : new() { Message = "ok" };
 
-    private async Task<(VolumeSource? Source, long Bytes)> FindSourceAsync(VolumeContentSource? source, CancellationToken token)
+    private async Task<(VolumeSource? Source, long Bytes)> FindSourceAsync(
+        VolumeContentSource? source, int overhead, CancellationToken token)
     {
         if (source is null)
         {
@@ -255,7 +267,9 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         VolumeInfo found = isSnapshot
             ? (await pool.Snapshots.GetAsync(id.Reference, $"{id.Snapshot}", token)).Volume
             : await pool.GetAsync(id.Reference, token);
-        return (new VolumeSource(pool, id.Reference, isSnapshot ? $"{id.Snapshot}" : null), found.Size);
+        return GetOverhead(found.Labels) == overhead
+            ? (new VolumeSource(pool, id.Reference, isSnapshot ? $"{id.Snapshot}" : null), GetCapacity(found))
+            : throw Invalid($"{found} is {(overhead > 0 ? "not " : "")}encrypted, and the storage class of a clone must match its source");
     }
 
     /// <summary>The token is the ID of the last entry, so changes between two calls make no other entry appear twice or vanish.</summary>
@@ -276,7 +290,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     private Wire.Volume ToWire(VolumeInfo volume) => new()
     {
         VolumeId = $"{cluster.GetId(volume)}",
-        CapacityBytes = volume.Size,
+        CapacityBytes = GetCapacity(volume),
         ContentSource = volume.Labels.GetValueOrDefault(SourceLabel) is not { } source ? null
             : CsiId.Parse(source) is null ? new() { Snapshot = new() { SnapshotId = source } }
             : new() { Volume = new() { VolumeId = source } },

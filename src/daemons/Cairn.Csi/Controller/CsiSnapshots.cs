@@ -81,7 +81,7 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
         SnapshotId = $"{cluster.GetId(snapshot.Volume)}",
         SourceVolumeId = $"{cluster.GetId(snapshot.Volume) with { Snapshot = 0 }}",
         GroupSnapshotId = GetGroupId(snapshot),
-        SizeBytes = snapshot.Volume.Size,
+        SizeBytes = ControllerService.GetCapacity(snapshot.Volume),
         CreationTime = Timestamp.FromDateTimeOffset(snapshot.Created),
         ReadyToUse = true,
     };

@@ -13,6 +13,7 @@ internal static class VolumeParameters
     public const string SidecarPrefix = "csi.storage.k8s.io/";
 
     private const string PoolKey = "pool";
+    private const string EncryptedKey = "encrypted";
     private const long DefaultBytes = 1L << 30;
     private const long MaxBytes = 1L << 60;
 
@@ -21,9 +22,13 @@ internal static class VolumeParameters
         : pools.Contains(pool) ? pool
         : throw Invalid($"pool '{pool}' is not one of the driver's pools ({string.Join(", ", pools)})");
 
+    public static bool IsEncrypted(IDictionary<string, string> parameters) => parameters.TryGetValue(EncryptedKey, out string? text)
+        && (bool.TryParse(text, out bool value) ? value
+            : throw Invalid($"invalid value '{text}' for {EncryptedKey}: expected true or false"));
+
     /// <param name="mutable">The parameters that can be changed later. They take precedence.</param>
     public static VolumeSettings GetLimits(IDictionary<string, string> parameters, IDictionary<string, string> mutable) =>
-        GetOwn(parameters).Where(static p => p.Key != PoolKey).Concat(GetOwn(mutable)).Aggregate(
+        GetOwn(parameters).Where(static p => p.Key is not (PoolKey or EncryptedKey)).Concat(GetOwn(mutable)).Aggregate(
             new VolumeSettings(),
             static (settings, p) => p.Key switch
             {
@@ -34,7 +39,7 @@ internal static class VolumeParameters
                     BytesPerSecond = QuantityParser.ParseBytes(p.Value.EndsWith('i') ? p.Value + "B" : p.Value)
                         ?? throw CreateInvalidValueError(p, "100Mi"),
                 },
-                _ => throw Invalid($"unknown parameter '{p.Key}': expected iops or bps, or in a storage class, pool"),
+                _ => throw Invalid($"unknown parameter '{p.Key}': expected iops or bps, or in a storage class, pool or encrypted"),
             });
 
     public static IEnumerable<KeyValuePair<string, string>> GetOwn(IDictionary<string, string> parameters) => parameters

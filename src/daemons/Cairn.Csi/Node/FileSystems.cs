@@ -1,3 +1,4 @@
+using Cairn.Linux;
 using Cairn.Volumes;
 using Microsoft.Extensions.Logging;
 
@@ -22,6 +23,8 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
         // Unlike blkid, this fails if the block with the superblocks cannot be read.
         string inProgress = await Tool.RunAsync(["od", "-An", "-tu1", $"-j{XfsInProgressOffset}", "-N1", device.Device], token);
         string? found = await Tool.TryRunAsync(["blkid", "-p", "-ovalue", "-sTYPE", "-sPTTYPE", device.Device], notFound: 2, token);
+        // The unwritten parts of an encrypted volume read as noise, in which blkid finds an Atari partition table now and then.
+        found = device.Encrypted is not null && found == "atari" ? null : found;
         bool isIncomplete = found is null || (found == "xfs" && inProgress != "0" && volume.IsFormatting);
         if (isIncomplete && device.IsReadOnly)
         {
@@ -30,7 +33,7 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
 
         if (isIncomplete && !volume.IsFormatting)
         {
-            await RequireEmptyAsync(pool, volume, token);
+            await RequireEmptyAsync(pool, volume, device.Encrypted is null ? 0 : VolumeEncryption.HeaderBytes, token);
             await pool.Provisioning.SetFormattingAsync(volume, true, token);
         }
 
@@ -73,10 +76,10 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
     public static Task GrowAsync(VolumeAttachment device, Mount mount, string path, CancellationToken token) =>
         Tool.RunAsync(mount.FileSystem == "xfs" ? ["xfs_growfs", path] : ["resize2fs", device.Device], token);
 
-    private static async Task RequireEmptyAsync(VolumePool pool, VolumeInfo volume, CancellationToken token)
+    private static async Task RequireEmptyAsync(VolumePool pool, VolumeInfo volume, long start, CancellationToken token)
     {
         await using Volume content = await pool.OpenAsync(volume, readOnly: true, token);
-        if (await content.MapAsync(0, content.Size, token).AnyAsync(static extent => extent.IsData, token).AsTask().WaitAsync(token))
+        if (await content.MapAsync(start, content.Size - start, token).AnyAsync(static e => e.IsData, token).AsTask().WaitAsync(token))
         {
             throw Refused(
                 $"no file system was found on volume {volume}, but it contains data, so it was not formatted; "

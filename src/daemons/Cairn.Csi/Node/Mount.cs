@@ -1,3 +1,5 @@
+using Cairn.Linux;
+
 namespace Cairn.Csi.Node;
 
 /// <summary>What is mounted at a path: a file system, or a device node that has been bound to a file.</summary>

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using Cairn.Csi.Wire;
 using Cairn.Linux;
 using Cairn.Volumes;
@@ -16,6 +17,8 @@ namespace Cairn.Csi.Node;
 internal sealed class NodeService(
     string client, ClusterVolumes cluster, VolumeAttacher attacher, FileSystems fileSystems, TimeProvider time) : Wire.Node.NodeBase
 {
+    private const string PassphraseKey = "passphrase";
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     public override Task<NodeGetInfoResponse> NodeGetInfo(NodeGetInfoRequest request, ServerCallContext context) =>
@@ -45,7 +48,7 @@ internal sealed class NodeService(
             throw Refused($"volume {volume} is published for writing on several nodes, so it cannot be mounted");
         }
 
-        VolumeAttachment device = await AttachAsync(id, volume, publication, path, token);
+        VolumeAttachment device = await AttachAsync(id, pool, volume, publication, request, token);
         if (mode.FileSystem is null)
         {
             // What the pod writes must not be taken for the remains of an interrupted mkfs.
@@ -99,7 +102,12 @@ internal sealed class NodeService(
 
         // The kubelet considers a volume staged even if it has been on another node since. The page cache would then be stale.
         await NodeStageVolume(
-            new() { VolumeId = request.VolumeId, StagingTargetPath = staging, VolumeCapability = request.VolumeCapability }, context);
+            new()
+            {
+                VolumeId = request.VolumeId, StagingTargetPath = staging, VolumeCapability = request.VolumeCapability,
+                Secrets = { request.Secrets },
+            },
+            context);
 
         VolumeAttachment? device = await FindDeviceAsync(id, token);
         Mount? staged = device is null || mode.FileSystem is null ? null : await FindMountAsync(device, staging, token);
@@ -180,11 +188,13 @@ internal sealed class NodeService(
         }
 
         // cairn-nbd learns the new size from its next heartbeat.
-        while (device.Size < size)
+        while ((device.Encrypted ?? device).Size < size)
         {
             await Task.Delay(PollInterval, time, token);
             device = await FindDeviceAsync(CsiId.Parse(request.VolumeId)!, token) ?? throw Refused("the volume has been detached");
         }
+
+        device = await VolumeAttacher.GrowAsync(device, token);
 
         // The pod's mount may be read-only.
         string path = request.StagingTargetPath.Length > 0 ? request.StagingTargetPath : request.VolumePath;
@@ -241,14 +251,32 @@ internal sealed class NodeService(
     }
 
     private async Task<VolumeAttachment> AttachAsync(
-        CsiId id, VolumeInfo volume, VolumePublication publication, string path, CancellationToken token)
+        CsiId id, VolumePool pool, VolumeInfo volume, VolumePublication publication, NodeStageVolumeRequest request,
+        CancellationToken token)
     {
-        if (await FindSettledDeviceAsync(id, token) is { } old && (old.IsReadOnly != publication.IsReadOnly || IsFenced(old)))
+        VolumeAttachment? old = await FindSettledDeviceAsync(id, token);
+        if (old is not null && (old.IsReadOnly != publication.IsReadOnly || IsFenced(old)))
         {
-            await UnstageAsync(id, path, token);
+            await UnstageAsync(id, request.StagingTargetPath, token);
+            old = null;
         }
 
-        VolumeAttachOptions options = new() { IsReadOnly = publication.IsReadOnly, IsShared = publication.HasSeveralWriters };
+        // A passphrase alone also means encryption. Ignoring it would store plaintext for a tenant who expects otherwise.
+        bool isEncrypted = request.Secrets.Count > 0 || volume.Labels.ContainsKey(Controller.ControllerService.EncryptedLabel);
+        byte[]? passphrase = !isEncrypted || old?.Encrypted is not null ? null
+            : request.Secrets.TryGetValue(PassphraseKey, out string? text) ? Encoding.UTF8.GetBytes(text)
+            : throw Invalid(
+                $"volume {volume} needs a Secret with the key '{PassphraseKey}'; its storage class must name that as both the node stage "
+                + "secret and the node publish secret");
+        if (passphrase is not null && !publication.IsReadOnly)
+        {
+            await using Volumes.Volume content =
+                await (publication.HasSeveralWriters ? pool.OpenSharedAsync(volume, token) : pool.OpenAsync(volume, false, token));
+            await content.FormatLuksAsync(passphrase, token);
+        }
+
+        VolumeAttachOptions options =
+            new() { IsReadOnly = publication.IsReadOnly, IsShared = publication.HasSeveralWriters, Passphrase = passphrase };
         VolumeAttachment device = await attacher.AttachAsync($"{volume}", options, token);
         return device.Id == volume.Id ? device : throw Error(StatusCode.Aborted, $"volume {volume} has just been renamed");
     }
@@ -257,7 +285,8 @@ internal sealed class NodeService(
     private async Task UnstageAsync(CsiId id, string path, CancellationToken token)
     {
         await Mount.RemoveAsync(path, token);
-        if (await FindDeviceAsync(id, token) is { } device && device.ProblemCode != ErrorCode.VolumeMounted.GetName())
+        if (await FindDeviceAsync(id, token) is { } device
+            && (device.Encrypted is not null || device.ProblemCode != ErrorCode.VolumeMounted.GetName()))
         {
             // A bind mount of a device node does not keep the device open, and would give its pod the next volume with that number. The
             // kubelet keeps it open with a loop device, but only while it knows of the pod.

@@ -106,7 +106,7 @@ internal sealed class MonitorDaemon(
             new MapRpcHandler(feed, settings),
             status, monitors, safety, exitReports, crashRpcHandler, membershipRpcHandler,
             new VersionRpcHandler(members, gateway, settings, feed),
-            new BackupRpcHandler(node, feed, time), volumes,
+            new BackupRpcHandler(node, feed, time), new SecretRpcHandler(node, feed), volumes,
             feed, events, leaders, lifetime);
         _work =
         [

@@ -34,6 +34,9 @@ internal sealed record MonitorSettings(
     /// <summary><c>mon_host</c>: the addresses at which other monitors may be found, regardless of the file's monitor sections.</summary>
     public IReadOnlyList<HostPort> Hosts { get; private init; } = [];
 
+    /// <summary><c>ms_mode</c>.</summary>
+    public Maps.Wire.ConnectionMode Mode { get; private init; }
+
     /// <summary>The addresses that override those in the monitor map.</summary>
     public MonitorRelocation Relocation { get; init; } = MonitorRelocation.None;
 
@@ -92,6 +95,7 @@ internal sealed record MonitorSettings(
             BalancerSettings.From(config))
         {
             Hosts = config.IsSet("mon_host") ? config.MonitorHosts : [],
+            Mode = config.GetText("ms_mode") == "secure" ? Maps.Wire.ConnectionMode.Secure : Maps.Wire.ConnectionMode.Crc,
         };
     }
 

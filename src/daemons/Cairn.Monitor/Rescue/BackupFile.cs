@@ -3,9 +3,12 @@ using System.Text;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Codecs;
+using Cairn.Maps.Commands;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.History;
+using Cairn.Monitor.State.Secrets;
+using Cairn.Security;
 using Google.Protobuf;
 
 namespace Cairn.Monitor.Rescue;
@@ -13,6 +16,7 @@ namespace Cairn.Monitor.Rescue;
 /// <summary>A backup of the monitors' state: a header line with the cluster and epoch, followed by a snapshot.</summary>
 /// <remarks>
 /// It omits past maps and command results, which are useless once the cluster has advanced, so it is only slightly larger than the map.
+/// Its secrets are sealed for the recovery key.
 /// </remarks>
 internal static class BackupFile
 {
@@ -24,7 +28,14 @@ internal static class BackupFile
     public static byte[] Encode(MonitorState state, DateTimeOffset createdAt)
     {
         OsdMap map = state.Map!;
-        byte[] snapshot = MonitorStateCodec.Encode(state with { History = MapHistory.Create(map), Commands = CommandResultCache.Empty });
+        using RecoveryKey? key = RecoveryKey.FromPublicKey(map.Encryption.RecoveryKey);
+        byte[] snapshot = MonitorStateCodec.Encode(state with
+        {
+            History = MapHistory.Create(map),
+            Commands = CommandResultCache.Empty,
+            Secrets = SecretStore.Create(
+                state.Secrets.Without(SecretStore.Monitors).All.Select(s => new Secret(s) { Value = key!.Seal(s) })),
+        });
         string line = string.Create(
             CultureInfo.InvariantCulture,
             $"{Kind} {Version} {Crc32C.Compute(snapshot):x8} cluster {map.Fsid} map {map.Epoch} taken {createdAt.UtcDateTime:u}\n");
@@ -32,6 +43,7 @@ internal static class BackupFile
     }
 
     /// <param name="name">The file's name, for messages.</param>
+    /// <returns>The state, whose secrets are still sealed.</returns>
     /// <exception cref="MonitorStartupException">The file is not a backup, or is incomplete.</exception>
     public static MonitorState Decode(ReadOnlySpan<byte> file, string name)
     {

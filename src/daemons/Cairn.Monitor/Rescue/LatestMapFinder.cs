@@ -82,7 +82,8 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
     }
 
     /// <summary>Queries the OSDs that have sections in the configuration file, or reads their stores.</summary>
-    public async Task QueryLocalOsdsAsync(CancellationToken cancellationToken)
+    /// <param name="recoveryKeys">The keys with which encrypted OSDs are unlocked.</param>
+    public async Task QueryLocalOsdsAsync(RecoveryKey[] recoveryKeys, CancellationToken cancellationToken)
     {
         Dictionary<string, string> directories = config.Osds.Select(static o => o.ToString()).Where(o => !skipped.Contains(o))
             .ToDictionary(static o => o, o => KnownOptions.LoadConfig(config.Path, o).GetText("osd_data"));
@@ -92,6 +93,15 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             cancellationToken);
         foreach ((string name, string directory) in directories.Where(o => !_found.ContainsKey(o.Key)))
         {
+            bool isEncrypted = KnownOptions.LoadConfig(config.Path, name).GetText("osd_luks_block").Length > 0;
+            foreach (RecoveryKey key in isEncrypted ? recoveryKeys : [])
+            {
+                if (await OfflineOsdReader.UnlockAsync(name, key, config.Path!, cancellationToken) is { Length: > 0 } failure)
+                {
+                    Failures.Add($"{name}: {failure}");
+                }
+            }
+
             (byte[] maps, string errors) = await OfflineOsdReader.ReadMapsAsync(name, directory, config.Path!, cancellationToken);
             if (errors.Length > 0)
             {

@@ -1,6 +1,7 @@
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Maps.History;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
@@ -9,7 +10,9 @@ using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Rescue;
+using Cairn.Monitor.State.Secrets;
 using Cairn.Security;
+using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
 
@@ -24,7 +27,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
     private readonly string _dataDirectory = Path.TrimEndingDirectorySeparator(Path.GetFullPath(config.GetText("mon_data")));
 
     /// <summary>Recreates a monitor from what remains of a state that no monitor has any longer.</summary>
-    /// <param name="saved">The remaining state, or <see cref="MonitorState.Empty"/> if there is none.</param>
+    /// <param name="saved">The remaining state, with sealed secrets, or <see cref="MonitorState.Empty"/> if there is none.</param>
     public async Task RestoreAsync(MonitorState saved, CancellationToken cancellationToken)
     {
         RequireSameCluster(saved);
@@ -40,7 +43,8 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
                 + $"run 'cairn-mon promote --id {_settings.Name}' to make it the only monitor");
         }
 
-        MonitorRecoveryPlan plan = await CreatePlanAsync(saved, cancellationToken);
+        MonitorRecoveryPlan plan = await CreatePlanAsync(UnsealSecrets(saved), cancellationToken);
+        RequireRecoveryKey(plan.Map);
         await WriteStateAsync(existing, plan, cancellationToken);
     }
 
@@ -59,6 +63,11 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         }
 
         MonitorRecoveryPlan plan = await CreatePlanAsync(existing.State, cancellationToken);
+        if (existing.State.Secrets.GetOsdsWithOldKeys(plan.Map).Any())
+        {
+            RequireRecoveryKey(plan.Map); // This monitor has missed the creation or rotation of a disk key.
+        }
+
         if (!isConfirmed)
         {
             throw new MonitorStartupException(
@@ -71,6 +80,33 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
 
         await WriteStateAsync(existing, plan, cancellationToken);
     }
+
+    private void RequireRecoveryKey(OsdMap map)
+    {
+        if (map.Encryption.EncryptedOsds.Count is > 0 and var count
+            && !sources.RecoveryKeys.Any(k => k.PublicKey == map.Encryption.RecoveryKey))
+        {
+            ReportLostSecrets($"without the cluster's current recovery key, {count} encrypted OSD(s) may be unable to unlock their disks");
+        }
+    }
+
+    private MonitorState UnsealSecrets(MonitorState saved)
+    {
+        RecoveryKey? key = sources.RecoveryKeys.FirstOrDefault(key => key.PublicKey == saved.Map?.Encryption.RecoveryKey);
+        Secret?[] secrets = [.. saved.Secrets.All.Select(secret => key?.TryUnseal(secret.Value))];
+        if (secrets.Count(static secret => secret is null) is > 0 and var lost)
+        {
+            ReportLostSecrets($"without the recovery key that was current at the time of the backup, its {lost} secret(s) are lost");
+        }
+
+        return saved with { Secrets = SecretStore.Create(secrets.OfType<Secret>()) };
+    }
+
+    private void ReportLostSecrets(string problem) => output.WriteLine(sources.AllowLostSecrets
+        ? problem
+        : throw new MonitorStartupException(
+            sources.RecoveryKeys.Length == 0 ? ErrorCode.RecoveryKeyRequired : ErrorCode.WrongKey,
+            $"{problem}. Nothing was changed; pass that key with --recovery-key FILE, or if it is lost, pass --allow-lost-secrets"));
 
     private DataDirectoryLock? LockDirectory()
     {
@@ -111,7 +147,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             }
 
             await mapFinder.QueryOsdsAsync(sources.Osds.Select(static o => (o, ParseAddress(o))), cancellationToken);
-            await mapFinder.QueryLocalOsdsAsync(cancellationToken);
+            await mapFinder.QueryLocalOsdsAsync(sources.RecoveryKeys, cancellationToken);
             OsdMap? newestOsdMap = mapFinder.Newest?.Newest;
             await mapFinder.QueryOsdsInMapAsync(
                 newestOsdMap is null || newestOsdMap.Epoch < saved.Epoch ? saved.Map : newestOsdMap, cancellationToken);
@@ -221,7 +257,8 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
 
     private async Task WriteStateAsync(OfflineMonitorStore existing, MonitorRecoveryPlan plan, CancellationToken cancellationToken)
     {
-        MonitorState state = plan.BuildState(_settings.Self.ToEntry());
+        MonitorState state = plan.BuildState(
+            _settings.Self.ToEntry(), sources.RecoveryKeys.Select(static key => ByteString.CopyFromUtf8(key.ToPem())));
         string? old = await existing.ReplaceAsync(_dataDirectory, state, _settings.Name, time.GetUtcNow(), cancellationToken);
         DaemonFileOwnership.ChownToParentOwner(_dataDirectory);
         output.WriteLine($"mon.{_settings.Name} is now the only monitor, continuing from map epoch {plan.Map.Epoch}; start it now"

@@ -3,6 +3,7 @@ using Cairn.Configuration;
 using Cairn.Linux;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.State;
+using Cairn.Security;
 
 namespace Cairn.Monitor.Rescue;
 
@@ -33,6 +34,16 @@ internal static class MonitorRecoveryCommands
         Description = "Continue from the saved map without querying any OSD for a newer one.",
     };
 
+    private static readonly Option<string[]> RecoveryKeys = new("--recovery-key")
+    {
+        Description = "File with the recovery key of a cluster that has encrypted OSDs or other secrets. Can be repeated for older keys.",
+    };
+
+    private static readonly Option<bool> AllowLostSecrets = new("--allow-lost-secrets")
+    {
+        Description = "Continue although a recovery key is missing. Encrypted OSDs may then be unable to start after a reboot.",
+    };
+
     /// <param name="load">Loads the configuration that a command line specifies.</param>
     /// <param name="guard">Runs a command, and converts its exceptions into a message and an exit code.</param>
     public static IEnumerable<Command> Create(Func<ParseResult, CairnConfig> load, Func<Func<Task>, Task<int>> guard)
@@ -55,7 +66,7 @@ internal static class MonitorRecoveryCommands
 
         Command Configure(Command command, Func<MonitorRecovery, ParseResult, CancellationToken, Task> run)
         {
-            foreach (Option option in new Option[] { Osds, Maps, Skipped, WithoutOsds })
+            foreach (Option option in new Option[] { Osds, Maps, Skipped, WithoutOsds, RecoveryKeys, AllowLostSecrets })
             {
                 command.Options.Add(option);
             }
@@ -65,7 +76,11 @@ internal static class MonitorRecoveryCommands
                 RecoverySources sources = new(
                     parsed.GetValue(Osds) ?? [], [.. (parsed.GetValue(Maps) ?? []).Select(KernelPath.ResolveParents)],
                     [.. parsed.GetValue(Skipped) ?? []],
-                    parsed.GetValue(WithoutOsds));
+                    parsed.GetValue(WithoutOsds))
+                {
+                    RecoveryKeys = [.. (parsed.GetValue(RecoveryKeys) ?? []).Select(KernelPath.ResolveParents).Select(RecoveryKey.Read)],
+                    AllowLostSecrets = parsed.GetValue(AllowLostSecrets),
+                };
                 await run(new MonitorRecovery(load(parsed), sources, TimeProvider.System, Console.Out), parsed, stop);
             }));
             return command;
@@ -91,4 +106,10 @@ internal static class MonitorRecoveryCommands
 /// <param name="Files">The files that contain the maps of stopped OSDs.</param>
 /// <param name="Skipped">The names of OSDs to ignore.</param>
 /// <param name="AllowWithoutOsds">Whether to continue without a map from any OSD.</param>
-internal sealed record RecoverySources(string[] Osds, string[] Files, HashSet<string> Skipped, bool AllowWithoutOsds);
+internal sealed record RecoverySources(string[] Osds, string[] Files, HashSet<string> Skipped, bool AllowWithoutOsds)
+{
+    public RecoveryKey[] RecoveryKeys { get; init; } = [];
+
+    /// <summary>Whether to continue although some secrets cannot be unsealed.</summary>
+    public bool AllowLostSecrets { get; init; }
+}

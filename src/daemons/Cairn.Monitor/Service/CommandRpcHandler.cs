@@ -46,6 +46,15 @@ internal sealed class CommandRpcHandler(
             return ChangeResult.Invalid(error.Code, error.Message).ToWire();
         }
 
+        if (command.EncryptionSet is { HasRecoveryKey: true, RecoveryKey: var publicKey })
+        {
+            using RecoveryKey? key = RecoveryKey.FromPublicKey(publicKey);
+            if (key?.PublicKey != publicKey)
+            {
+                return ChangeResult.Invalid("the recovery key must be a public RSA-4096 key in DER").ToWire();
+            }
+        }
+
         ResolveStoredNames(command);
         RecordCaller(command, caller.Name, caller.Via, address);
 
@@ -145,6 +154,7 @@ internal sealed class CommandRpcHandler(
         }
 
         command.OsdCreate?.CreatedBy = caller.ToString();
+        (command.SecretPut ?? command.SecretRemove)?.Owner = caller.ToString();
         command.AuthIssue?.Certificate?.Address = address;
     }
 

@@ -63,6 +63,7 @@ internal sealed class HealthReportBuilder(
         leaderState.LeaderForMs)
     {
         NowUnixMs = nowUnixMs,
+        ConfiguredMode = settings.Current.Mode,
         MaxPgsPerOsd = settings.Current.MaxPgsPerOsd,
         MonitorClockSkewMs = clocks.SkewMs,
         ClockDriftAllowedMs = settings.Current.ClockDriftAllowedMs,

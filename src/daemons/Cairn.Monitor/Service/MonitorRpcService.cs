@@ -34,6 +34,7 @@ internal sealed class MonitorRpcService(
     MembershipRpcHandler members,
     VersionRpcHandler versions,
     BackupRpcHandler backups,
+    SecretRpcHandler secrets,
     VolumeRpcHandler volumes,
     StateFeed feed,
     EventFeed events,
@@ -44,7 +45,7 @@ internal sealed class MonitorRpcService(
 
     public override async Task<CommandResult> SubmitCommand(Command request, ServerCallContext context)
     {
-        RpcAuthorizer.RequireNonOsd(context);
+        RpcAuthorizer.RequireNonOsd(request, context);
         RpcAuthorizer.RequireMonitorIfReserved(request, context);
         RpcCaller caller = LeaderGateway.GetCaller(context);
         if (request.Volume?.Heartbeat is not null
@@ -253,6 +254,16 @@ internal sealed class MonitorRpcService(
             {
                 Certificates = { request.Entity.Length == 0 ? feed.State.Certificates.All : feed.State.Certificates.Of(request.Entity) },
             };
+    }
+
+    public override async Task<GetSecretsReply> GetSecrets(GetSecretsRequest request, ServerCallContext context)
+    {
+        RpcAuthorizer.RequireOwnCertificate(context);
+        await RequireAccessAsync(context, Access.Read | Access.Write);
+        return await leader.RouteToLeaderAsync(
+            context,
+            token => secrets.GetAsync(request, LeaderGateway.GetCaller(context), token),
+            (client, options) => client.GetSecretsAsync(request, options));
     }
 
     public override async Task<BackupReply> Backup(BackupRequest request, ServerCallContext context)

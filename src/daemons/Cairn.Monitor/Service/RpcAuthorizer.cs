@@ -40,15 +40,26 @@ internal static class RpcAuthorizer
         }
     }
 
-    /// <summary>
-    /// Requires that the caller is not an OSD. OSDs only send reports; commands come from administrators and applications.
-    /// </summary>
-    public static void RequireNonOsd(ServerCallContext context)
+    /// <summary>Requires that the command is not from an OSD, which may only manage its own secrets.</summary>
+    public static void RequireNonOsd(Command command, ServerCallContext context)
     {
         EntityName caller = LeaderGateway.GetCaller(context).Name;
-        if (caller.Type == EntityType.Osd)
+        if ((command.SecretPut ?? command.SecretRemove) is not null)
+        {
+            RequireOwnCertificate(context);
+        }
+        else if (caller.Type == EntityType.Osd)
         {
             throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to send commands"));
+        }
+    }
+
+    /// <summary>Requires that no gateway is acting for the caller, because a secret is for its owner alone.</summary>
+    public static void RequireOwnCertificate(ServerCallContext context)
+    {
+        if (LeaderGateway.GetCaller(context) is { User: not null } caller)
+        {
+            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller.Via} cannot access the secrets of {caller.Name}"));
         }
     }
 

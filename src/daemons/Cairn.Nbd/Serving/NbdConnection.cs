@@ -26,7 +26,7 @@ internal sealed class NbdConnection(
 {
     private readonly string _client = socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
     private readonly bool _isLocal = socket.RemoteEndPoint is not IPEndPoint { Address: var address } || IPAddress.IsLoopback(address);
-    private IByteChannel _channel = identity is null ? new LoopChannel(socket, loop) : new SocketChannel(socket);
+    private IByteChannel _channel = new LoopChannel(socket, loop);
     private ClientPermissions? _caller;
     private Export? _export;
     private string _exportName = "";
@@ -79,9 +79,9 @@ internal sealed class NbdConnection(
     {
         Export export = _export!;
         logger.ClientConnected(_client, export.Volume.Info.ToString());
-        (_channel as LoopChannel)?.MarkEstablished();
+        _channel.MarkEstablished();
         RequestBudget.Share share = budget.CreateShare(_usage);
-        ReplySender sender = new(_channel, identity is null ? loop : null, share.Release);
+        ReplySender sender = new(_channel, loop, share.Release);
         string peer = socket.RemoteEndPoint is IPEndPoint remote
             ? $"{_caller?.Entity} {remote.Address}"
             : PeerName.OfProcess(ClientProcess.GetCredentials(socket).Process);
@@ -234,9 +234,10 @@ internal sealed class NbdConnection(
 
     private async Task StartTlsAsync(CancellationToken cancellationToken)
     {
-        SslStream stream = new(new NetworkStream(socket));
+        TlsChannel channel = new(_channel);
+        _channel = channel;
         Credential peer = default;
-        await stream.AuthenticateAsServerAsync(
+        await channel.Tls.AuthenticateAsServerAsync(
             new SslServerAuthenticationOptions
             {
                 ServerCertificateContext = identity!.TlsContext,
@@ -250,7 +251,6 @@ internal sealed class NbdConnection(
                 }),
             },
             cancellationToken).ConfigureAwait(false);
-        _channel = new TlsChannel(socket, stream);
         _caller = new ClientPermissions(peer.Name.ToString(), peer.Generation, peer.KeyId);
         ticket.SetAuthenticated(PeerName.Of(peer));
     }

@@ -117,11 +117,16 @@ internal static class DiskCommands
         return 0;
     }
 
-    /// <summary>Fetches a map that the leader has confirmed. An older map could lack a new OSD.</summary>
     private static async Task<OsdMap> FetchMapAsync(CairnConfig config, CancellationToken stopping)
     {
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
         await using MonitorSession monitors = new(config, identity, NullLogger.Instance);
+        return await FetchMapAsync(monitors, stopping);
+    }
+
+    /// <summary>Fetches a map that the leader has confirmed. An older map could lack a new OSD.</summary>
+    public static async Task<OsdMap> FetchMapAsync(MonitorSession monitors, CancellationToken stopping)
+    {
         MapUpdate update = await monitors.CallAsync((m, call) => m.GetMapsAsync(new GetMapsRequest { Confirm = true }, call), stopping);
         return OsdMap.Decode(update.Full.Span);
     }

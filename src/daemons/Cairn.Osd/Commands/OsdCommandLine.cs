@@ -34,6 +34,11 @@ internal static class OsdCommandLine
         root.Subcommands.Add(DiskCommands.CreateIdentifyCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(DiskCommands.CreateZapCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(StoreCommands.Create([IdOption, ConfOption, SetOption], LoadConfig, RunWithErrorHandlingAsync));
+        foreach (Command command in LuksCommands.Create([IdOption, ConfOption, SetOption], LoadConfig, RunWithErrorHandlingAsync))
+        {
+            root.Subcommands.Add(command);
+        }
+
         root.HelpName = "cairn-osd";
         return root;
     }

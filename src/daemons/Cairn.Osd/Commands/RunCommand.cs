@@ -161,7 +161,7 @@ internal static class RunCommand
     }
 
     /// <summary>Returns the monitors from the configuration file together with those from the last map.</summary>
-    private static HostPort[] GetMonitorAddresses(CairnConfig config) =>
+    public static HostPort[] GetMonitorAddresses(CairnConfig config) =>
         [.. config.MonitorHosts.Union(MonitorAddressFile.Read(config.GetText("osd_data")))];
 
     private static void ValidateStoreIdentity(StoreIdentity identity, OsdOptions options)

@@ -84,9 +84,9 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         long bytes = long.TryParse(ReadSysfsAttribute(sys, "size"), CultureInfo.InvariantCulture, out long sectors)
             ? sectors * SectorBytes
             : 0;
-        if (bytes == 0)
+        if (bytes == 0 || DeviceClassDetector.IsDecryptedStore(sys))
         {
-            return null; // A drive without a medium.
+            return null; // A drive without a medium, or a second view of a disk.
         }
 
         DiskContent content = DiskTool.Inspect(path);

@@ -37,6 +37,11 @@ internal sealed class HeartbeatConnection(
     void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
     {
         payload.Dispose();
+        if (connection.HasOutdatedMode)
+        {
+            connection.Close();
+        }
+
         if (frame is PingReplyFrame reply && reply.From == peer)
         {
             if (reply.Reach == DialBackResult.NotTried)

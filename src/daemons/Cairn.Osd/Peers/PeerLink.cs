@@ -11,7 +11,7 @@ namespace Cairn.Osd.Peers;
 /// Sends messages to one incarnation of another OSD. It connects on demand and reconnects when the connection breaks. Messages in flight at
 /// that time are lost; PGs resend whatever is not acknowledged.
 /// </summary>
-internal sealed class PeerLink(OsdId peer, HostPort address, DataConnector connector, ILogger logger) : IFrameHandler
+internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataConnector connector, ILogger logger) : IFrameHandler
 {
     private const int MaxQueuedFrames = 10_000;
     private const long MaxQueuedBytes = 64 << 20;
@@ -21,6 +21,7 @@ internal sealed class PeerLink(OsdId peer, HostPort address, DataConnector conne
     private readonly CancellationTokenSource _stopping = new();
     private readonly Queue<(Frame Frame, IDisposable? Release)> _waiting = new();
     private DataConnection? _connection;
+    private DataConnection? _retired;
     private long _waitingBytes;
     private bool _connecting;
     private bool _closed;
@@ -29,6 +30,7 @@ internal sealed class PeerLink(OsdId peer, HostPort address, DataConnector conne
     {
         lock (_lock)
         {
+            RetireIfOutdated();
             if (_connection is { IsClosed: false } connection)
             {
                 connection.Send(frame, release);
@@ -47,7 +49,22 @@ internal sealed class PeerLink(OsdId peer, HostPort address, DataConnector conne
             if (!_connecting)
             {
                 _connecting = true;
-                _ = ConnectAsync();
+                _ = ConnectAsync(_retired);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Stops using a connection whose mode is outdated. It is closed when the peer answers a ping, and has therefore received all messages.
+    /// </summary>
+    public void RetireIfOutdated()
+    {
+        lock (_lock)
+        {
+            if (_connection is { HasOutdatedMode: true } connection)
+            {
+                (_retired, _connection) = (connection, null);
+                connection.Send(new PingFrame(whoami, Epoch.None, 0));
             }
         }
     }
@@ -62,15 +79,25 @@ internal sealed class PeerLink(OsdId peer, HostPort address, DataConnector conne
 
         _stopping.Cancel();
         _connection?.Close();
+        _retired?.Close();
     }
 
-    // The peer replies over its own link, so nothing is expected here except the connection closing.
-    void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload) => payload.Dispose();
+    // The peer replies over its own link, except to the last ping.
+    void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
+    {
+        payload.Dispose();
+        if (frame is PingReplyFrame)
+        {
+            connection.Close();
+        }
+    }
 
     void IFrameHandler.OnClosed(DataConnection connection, Exception? reason) => logger.PeerLinkClosed(peer, reason?.Message ?? "closed");
 
-    private async Task ConnectAsync()
+    /// <param name="previous">A connection whose messages must arrive first.</param>
+    private async Task ConnectAsync(DataConnection? previous)
     {
+        await (previous?.Closed ?? Task.CompletedTask);
         while (!_stopping.IsCancellationRequested)
         {
             try

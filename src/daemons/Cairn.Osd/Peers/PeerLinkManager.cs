@@ -35,6 +35,10 @@ internal sealed class PeerLinkManager(OsdId whoami, DataConnector connector, ILo
                     stale.Add(link);
                     _links.Remove(osd);
                 }
+                else
+                {
+                    link.RetireIfOutdated();
+                }
             }
         }
 
@@ -84,7 +88,7 @@ internal sealed class PeerLinkManager(OsdId whoami, DataConnector connector, ILo
                 return null;
             }
 
-            var link = new PeerLink(to, address, connector, logger);
+            var link = new PeerLink(whoami, to, address, connector, logger);
             _links.Add(to, (link, state.UpFrom));
             return link;
         }

@@ -15,6 +15,7 @@ namespace Cairn.Hosting.Listening;
 public sealed class DataListener : IAsyncDisposable
 {
     private const int Backlog = 1024;
+    private const string ModeChanged = "the cluster now requires secure connections";
 
     /// <summary>
     /// While other clients are waiting for budget, a client must send a chunk of its payload (up to 512 KiB) within this time.
@@ -36,6 +37,7 @@ public sealed class DataListener : IAsyncDisposable
     private readonly Task _accepting;
     private readonly ITimer _stallCheck;
     private int _open;
+    private DataPlaneMode _modeAtLastCheck = DataPlaneMode.Crc;
 
     /// <param name="endPoint">The address to listen on. Port 0 selects any free port; see <see cref="Address"/>.</param>
     /// <param name="accept">Returns the handler for a new connection. The peer has already been authenticated.</param>
@@ -62,7 +64,7 @@ public sealed class DataListener : IAsyncDisposable
         {
             // Bind the Unix socket name even if it is unused. Otherwise another process could bind it, and clients would connect to that
             // process.
-            _local = Bind(LocalSocket.Create(), LocalSocket.GetEndPoint(address), listens: options.HasLocalSockets);
+            _local = Bind(LocalSocket.Create(), LocalSocket.GetEndPoint(address), listens: options.LocalSockets);
         }
         catch
         {
@@ -73,7 +75,7 @@ public sealed class DataListener : IAsyncDisposable
         _handshakeTracker = new(options.Time);
         _stallCheck = options.Time.CreateTimer(
             static listener => ((DataListener)listener!).CloseStalledConnections(), this, StallCheckInterval, StallCheckInterval);
-        Socket[] listening = options.HasLocalSockets ? [_socket, _local] : [_socket];
+        Socket[] listening = options.LocalSockets ? [_socket, _local] : [_socket];
         _accepting = Task.WhenAll(listening.Select(socket => Task.Run(() => AcceptLoopAsync(socket))));
     }
 
@@ -107,7 +109,7 @@ public sealed class DataListener : IAsyncDisposable
 
     /// <summary>
     /// Closes the connections of clients that have been stalled in the middle of a payload since the previous call, if other clients are
-    /// waiting for budget.
+    /// waiting for budget, and the connections that have had too weak a mode since then.
     /// </summary>
     internal void CloseStalledConnections()
     {
@@ -116,7 +118,13 @@ public sealed class DataListener : IAsyncDisposable
             foreach (DataConnection connection in _connections)
             {
                 connection.CloseIfStalled();
+                if (connection.Mode < _modeAtLastCheck && connection.HasOutdatedMode)
+                {
+                    connection.Close(new IOException(ModeChanged));
+                }
             }
+
+            _modeAtLastCheck = _options.RequiredMode;
         }
     }
 
@@ -127,7 +135,9 @@ public sealed class DataListener : IAsyncDisposable
         {
             foreach (DataConnection connection in _connections)
             {
-                if (_options.RefusalReason(connection.Credential) is { } reason)
+                // Clients resend at once what was lost. OSDs do not, so they get time to replace their connections without a loss.
+                bool isTooWeak = !connection.Peer.IsOsd && connection.Mode < _options.RequiredMode;
+                if ((isTooWeak ? ModeChanged : _options.RefusalReason(connection.Credential)) is { } reason)
                 {
                     connection.Close(new IOException(reason));
                 }
@@ -281,10 +291,8 @@ public sealed class DataListener : IAsyncDisposable
             LocalCongestionControl.DisablePacingIfLocal(socket);
         }
 
-        IByteChannel channel =
-            _options.Mode == DataPlaneMode.Crc ? new LoopChannel(socket, EventLoop.AcceptLoop) { StallTimeout = _options.UserTimeout }
-            : new SocketChannel(socket);
-        Handshaker handshaker = new(socket, channel, remote, _options);
+        Handshaker handshaker = new(
+            new LoopChannel(socket, EventLoop.AcceptLoop) { StallTimeout = _options.UserTimeout }, remote, _options);
         try
         {
             HandshakeResult handshake = await handshaker.AcceptAsync(timeout.Token).ConfigureAwait(false);

@@ -24,6 +24,9 @@ public static partial class KnownOptions
         new("osd_store_db", OptionKind.Text, "",
             "DB device on which mkfs places the store's write-ahead log and index. The entire device is used. If empty, "
             + "they are stored on the data device."),
+        new("osd_luks_block", OptionKind.Text, "",
+            "LUKS device of an encrypted OSD. 'cairn-osd unlock' maps it as osd_store_block, which must be in /dev/mapper."),
+        new("osd_luks_db", OptionKind.Text, "", "LUKS device that 'cairn-osd unlock' maps as osd_store_db."),
         new("osd_store_separate_files", OptionKind.Flag, "false",
             "Create separate files for the write-ahead log, data segments and index when mkfs is run without a block device. "
             + "Large writes then require two disk syncs instead of one."),

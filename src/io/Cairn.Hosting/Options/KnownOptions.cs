@@ -22,7 +22,7 @@ public static partial class KnownOptions
         "mon_debug_max_feature_level",
         "osd_data", "osd_store_size", "osd_store_block", "osd_store_separate_files", "osd_memory_target", "osd_addr", "osd_admin_addr",
         "crush_location", "osd_heartbeat_interval", "osd_heartbeat_grace", "osd_op_num_shards", "osd_disk_timeout", "cluster_network",
-        "osd_store_db", "osd_io_uring",
+        "osd_store_db", "osd_io_uring", "osd_luks_block", "osd_luks_db",
     ];
 
     /// <summary>
@@ -31,7 +31,8 @@ public static partial class KnownOptions
     /// </summary>
     private static readonly FrozenSet<string> LocalOptions =
     [
-        "fsid", "tls_dir", "ms_mode", "osd_data", "osd_store_block", "osd_store_db", "osd_store_separate_files",
+        "fsid", "tls_dir", "ms_mode", "osd_data", "osd_store_block", "osd_store_db", "osd_store_separate_files", "osd_luks_block",
+        "osd_luks_db",
         "osd_addr", "osd_admin_addr", "ms_max_connections", "ms_max_control_connections", "ms_connect_timeout",
     ];
 

@@ -29,6 +29,9 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     /// <summary>The number of frames handled in a row before the work they generated is run.</summary>
     private const int FramesPerIteration = 64;
 
+    /// <summary>A peer that has not received the newest map yet makes a connection secure again, so that is not retried at once.</summary>
+    private const int DowngradeDelayMs = 3000;
+
     private readonly IByteChannel _channel;
     private readonly FrameReader _reader;
     private readonly FrameWriter _writer;
@@ -83,6 +86,12 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     public long QueuedBytes => Interlocked.Read(ref _queuedBytes);
 
     public bool IsClosed => Volatile.Read(ref _isClosed);
+
+    public DataPlaneMode Mode => _channel is TlsChannel ? DataPlaneMode.Secure : DataPlaneMode.Crc;
+
+    /// <summary>Whether the cluster has changed to another mode, so that the initiator should replace the connection.</summary>
+    public bool HasOutdatedMode =>
+        _options.ClusterMode is { } wanted && wanted != Mode && (wanted == DataPlaneMode.Secure || ConnectedMs > DowngradeDelayMs);
 
     /// <summary>The error that closed the connection, or null if it is open or was closed cleanly.</summary>
     internal Exception? CloseReason => _closeReason;
@@ -212,15 +221,13 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
 
     void IThreadPoolWorkItem.Execute() => _ = DrainSendQueueAsync();
 
-    /// <summary>
-    /// Moves receiving to another event loop. This has no effect in secure mode, where connections do not use an event loop.
-    /// </summary>
-    public void MoveToEventLoop(EventLoop loop) => (_channel as LoopChannel)?.MoveToEventLoop(loop);
+    /// <summary>Moves receiving to another event loop.</summary>
+    public void MoveToEventLoop(EventLoop loop) => _channel.MoveToEventLoop(loop);
 
     internal void Start(IFrameHandler handler)
     {
         _handler = handler;
-        (_channel as LoopChannel)?.MarkEstablished();
+        _channel.MarkEstablished();
         using AsyncFlowControl flow = ExecutionContext.SuppressFlow();
         _ = Task.Run(RunAsync);
     }

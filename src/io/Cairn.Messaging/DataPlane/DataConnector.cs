@@ -34,13 +34,11 @@ public sealed class DataConnector(DataPlaneOptions options)
         HostPort address, EntityName? expected, IFrameHandler handler, CancellationToken cancellationToken)
     {
         using TimeoutSource timeout = new(options.ConnectTimeout, Time, cancellationToken);
-        Socket? socket = null;
         Handshaker? handshaker = null;
         try
         {
             IPEndPoint endPoint = await address.ResolveAsync(timeout.Token).ConfigureAwait(false);
-            (socket, IByteChannel channel) = await ConnectSocketAsync(endPoint, timeout.Token).ConfigureAwait(false);
-            handshaker = new Handshaker(socket, channel, address, options);
+            handshaker = new Handshaker(await ConnectSocketAsync(endPoint, timeout.Token).ConfigureAwait(false), address, options);
             HandshakeResult handshake = await handshaker.InitiateAsync(expected, timeout.Token).ConfigureAwait(false);
             DataConnection connection = new(handshake, options, address, isAccepted: false);
             connection.Start(handler);
@@ -48,26 +46,25 @@ public sealed class DataConnector(DataPlaneOptions options)
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            AbortConnectionAttempt(handshaker, socket);
+            handshaker?.Abort();
             throw new TimeoutException(
                 $"{expected?.ToString() ?? "the peer"} at {address} did not respond within {options.ConnectTimeout.TotalSeconds} s");
         }
         catch (SocketException e)
         {
-            AbortConnectionAttempt(handshaker, socket);
+            handshaker?.Abort();
             throw new IOException($"cannot connect to {expected?.ToString() ?? "the peer"} at {address}: {e.Message}", e);
         }
         catch
         {
-            AbortConnectionAttempt(handshaker, socket);
+            handshaker?.Abort();
             throw;
         }
     }
 
-    private async ValueTask<(Socket Socket, IByteChannel Channel)> ConnectSocketAsync(
-        IPEndPoint endPoint, CancellationToken cancellationToken)
+    private async ValueTask<LoopChannel> ConnectSocketAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
     {
-        if (options.HasLocalSockets && LocalSocket.IsLocalAddress(endPoint)
+        if (options.LocalSockets && LocalSocket.IsLocalAddress(endPoint)
             && await TryConnectUnixSocketAsync(endPoint, cancellationToken).ConfigureAwait(false) is { } local)
         {
             return local;
@@ -77,20 +74,9 @@ public sealed class DataConnector(DataPlaneOptions options)
         try
         {
             SocketConfigurator.Apply(socket, options);
-            IByteChannel channel;
-            if (options.Mode == DataPlaneMode.Crc)
-            {
-                channel = await LoopChannel.ConnectAsync(socket, endPoint, _loop, cancellationToken).ConfigureAwait(false);
-            }
-            else
-            {
-                // TLS requires a .NET socket stream, and therefore .NET's own asynchronous socket I/O.
-                await socket.ConnectAsync(endPoint, cancellationToken).ConfigureAwait(false);
-                channel = new SocketChannel(socket);
-            }
-
+            LoopChannel channel = await LoopChannel.ConnectAsync(socket, endPoint, _loop, cancellationToken).ConfigureAwait(false);
             LocalCongestionControl.DisablePacingIfLocal(socket);
-            return (socket, channel);
+            return channel;
         }
         catch
         {
@@ -99,9 +85,8 @@ public sealed class DataConnector(DataPlaneOptions options)
         }
     }
 
-    /// <returns>The socket and channel, or null if no process on this host is listening at the address.</returns>
-    private async ValueTask<(Socket Socket, IByteChannel Channel)?> TryConnectUnixSocketAsync(
-        IPEndPoint endPoint, CancellationToken cancellationToken)
+    /// <returns>The channel, or null if no process on this host is listening at the address.</returns>
+    private async ValueTask<LoopChannel?> TryConnectUnixSocketAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
     {
         Socket socket = LocalSocket.Create();
         try
@@ -109,18 +94,12 @@ public sealed class DataConnector(DataPlaneOptions options)
             LoopChannel channel = await LoopChannel.ConnectAsync(
                 socket, LocalSocket.GetEndPoint(endPoint), _loop, cancellationToken).ConfigureAwait(false);
             channel.StallTimeout = options.SendTimeout;
-            return (socket, channel);
+            return channel;
         }
         catch (SocketException)
         {
             socket.Dispose();
             return null;
         }
-    }
-
-    private static void AbortConnectionAttempt(Handshaker? handshaker, Socket? socket)
-    {
-        handshaker?.Abort();
-        socket?.Dispose();
     }
 }

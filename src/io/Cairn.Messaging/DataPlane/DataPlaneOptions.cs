@@ -1,5 +1,7 @@
 using Cairn.Configuration;
 using Cairn.Linux;
+using Cairn.Maps;
+using Cairn.Maps.Wire;
 using Cairn.Security;
 
 namespace Cairn.Messaging.DataPlane;
@@ -11,12 +13,25 @@ public sealed record DataPlaneOptions
 
     public required EntityIdentity Identity { get; init; }
 
+    /// <summary><c>ms_mode</c>, which applies until the cluster has a mode of its own.</summary>
     public DataPlaneMode Mode { get; init; } = DataPlaneMode.Crc;
 
-    /// <summary>Whether peers on the same host are reached over Unix sockets. Ignored in secure mode.</summary>
-    public bool LocalSockets { get; init; } = true;
+    /// <summary>Returns the newest map, or null if there is none yet.</summary>
+    public Func<OsdMap?> GetMap { get; init; } = static () => null;
 
-    internal bool HasLocalSockets => LocalSockets && Mode == DataPlaneMode.Crc;
+    /// <summary>The mode that the map sets, if any.</summary>
+    internal DataPlaneMode? ClusterMode => GetMap()?.Encryption.Mode switch
+    {
+        null or ConnectionMode.Unspecified => null,
+        ConnectionMode.Crc => DataPlaneMode.Crc,
+        _ => DataPlaneMode.Secure,
+    };
+
+    /// <summary>The weakest mode that a new connection may have.</summary>
+    internal DataPlaneMode RequiredMode => ClusterMode ?? Mode;
+
+    /// <summary>Whether peers on the same host are reached over Unix sockets.</summary>
+    public bool LocalSockets { get; init; } = true;
 
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(5);
 

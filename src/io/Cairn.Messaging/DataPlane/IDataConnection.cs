@@ -7,6 +7,9 @@ public interface IDataConnection
 {
     bool IsClosed { get; }
 
+    /// <inheritdoc cref="DataConnection.HasOutdatedMode"/>
+    bool HasOutdatedMode => false;
+
     /// <inheritdoc cref="DataConnection.Closed"/>
     Task Closed { get; }
 

@@ -5,6 +5,9 @@ namespace Cairn.Store.Tools;
 /// <param name="Problem">The reason why the disk cannot be read.</param>
 public sealed record DiskContent(DiskContentKind Kind, StoreIdentity? Owner = null, string Problem = "")
 {
+    /// <summary>Whether the store is inside a LUKS container.</summary>
+    public bool IsEncrypted { get; init; }
+
     /// <summary>Returns the owner's name, or else a description that can follow the disk's name in a message.</summary>
     public override string ToString() => Kind switch
     {

@@ -23,7 +23,8 @@ public static class DiskTool
         if (!Directory.Exists(path))
         {
             RawDevice device = new(path);
-            return new LockedDisk(device, Inspect(path), () => ZeroHeadAndTail(device));
+            DiskContent content = Inspect(path);
+            return new LockedDisk(device, content, () => ZeroHeadAndTail(device, content.IsEncrypted ? Linux.LuksDevice.HeaderBytes : 0));
         }
 
         FileInfo block = new(Path.Combine(path, BlockStorageFactory.BlockName));
@@ -62,9 +63,9 @@ public static class DiskTool
             device.Read(at, end.Span[..bytes]);
             if (end.Span[..bytes].ContainsAnyExcept((byte)0))
             {
-                return DeviceLayout.Read(device) is null
+                return (at == 0 ? LuksLabel.Parse(end.Span) : null) ?? (DeviceLayout.Read(device) is null
                     ? new DiskContent(DiskContentKind.Other)
-                    : IdentifyContent(new DeviceStorage(device));
+                    : IdentifyContent(new DeviceStorage(device)));
             }
         }
 
@@ -82,11 +83,13 @@ public static class DiskTool
         return [(0, bytes), (length - bytes, bytes)];
     }
 
-    private static void ZeroHeadAndTail(RawDevice device)
+    /// <param name="headerBytes">The size of a LUKS header to zero as well. Without its keyslots, no key can decrypt the rest.</param>
+    private static void ZeroHeadAndTail(RawDevice device, int headerBytes)
     {
         using AlignedBuffer zeroes = new(EndBytes);
         zeroes.Span.Clear();
-        foreach ((long at, int bytes) in GetHeadAndTailRanges(device))
+        foreach ((long at, int bytes) in GetHeadAndTailRanges(device)
+            .Concat(Enumerable.Range(0, headerBytes / EndBytes).Select(static i => ((long)i * EndBytes, EndBytes))))
         {
             device.Write(at, zeroes.Span[..bytes]);
         }
@@ -125,7 +128,7 @@ public sealed class LockedDisk : IDisposable
     /// <summary>The contents of the disk when it was claimed.</summary>
     public DiskContent Content { get; }
 
-    /// <summary>Irreversibly wipes the disk. Only its two ends are overwritten, so this is not a secure erase.</summary>
+    /// <summary>Irreversibly wipes the disk. This overwrites its two ends, which is a secure erase only if it is encrypted.</summary>
     public void Wipe() => _wipe();
 
     /// <inheritdoc/>

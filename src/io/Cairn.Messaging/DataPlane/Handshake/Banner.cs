@@ -8,10 +8,11 @@ internal static class Banner
 
     public static byte[] Encode(DataPlaneMode mode) => [.. "CAIRN"u8, ProtocolVersion, (byte)mode, (byte)'\n'];
 
-    /// <exception cref="HandshakeException">The peer uses a different protocol, version or mode.</exception>
-    public static void Validate(ReadOnlySpan<byte> banner, DataPlaneMode mode)
+    /// <returns>The peer's mode.</returns>
+    /// <exception cref="HandshakeException">The peer uses a different protocol or version.</exception>
+    public static DataPlaneMode Decode(ReadOnlySpan<byte> banner)
     {
-        if (!banner.StartsWith("CAIRN"u8) || banner[7] != (byte)'\n')
+        if (!banner.StartsWith("CAIRN"u8) || !Enum.IsDefined((DataPlaneMode)banner[6]) || banner[7] != (byte)'\n')
         {
             throw new HandshakeException(HandshakeFailure.NotCairn, "the peer does not speak Cairn's data-plane protocol");
         }
@@ -23,18 +24,6 @@ internal static class Banner
                 $"protocol version mismatch: the peer uses version {banner[5]}, but this process uses version {ProtocolVersion}");
         }
 
-        if (banner[6] != (byte)mode)
-        {
-            throw new HandshakeException(
-                HandshakeFailure.WrongMode,
-                $"ms_mode mismatch: the peer uses {FormatMode(banner[6])}, but this process uses {FormatMode((byte)mode)}");
-        }
+        return (DataPlaneMode)banner[6];
     }
-
-    private static string FormatMode(byte mode) => mode switch
-    {
-        (byte)DataPlaneMode.Crc => "crc",
-        (byte)DataPlaneMode.Secure => "secure",
-        _ => $"unknown mode {mode}",
-    };
 }

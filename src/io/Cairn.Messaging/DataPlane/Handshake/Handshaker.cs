@@ -1,5 +1,4 @@
 using System.Net.Security;
-using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
@@ -17,8 +16,9 @@ namespace Cairn.Messaging.DataPlane.Handshake;
 /// Performs the handshake on a connected socket: the banner, TLS in secure mode, then Hello, HelloReply and AuthProof. In crc mode, both
 /// ends sign both hello messages, including their nonces, so a recorded handshake cannot be replayed.
 /// </summary>
+/// <remarks>The connection is secure if either end requires that, so the unauthenticated banners can never lower the mode.</remarks>
 /// <param name="plain">The channel on the socket. The handshaker takes ownership of it.</param>
-internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort remote, DataPlaneOptions options)
+internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneOptions options)
 {
     /// <summary>Fits in a connection's initial receive buffer, so unauthenticated peers cannot make that buffer grow.</summary>
     private const int MaxHandshakeFrameBytes = 15 << 10;
@@ -30,6 +30,7 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
     private const int MaxRefusalChars = 500;
 
     private IByteChannel _channel = plain;
+    private DataPlaneMode _mode = options.RequiredMode;
     private FrameReader? _reader;
     private X509Certificate2? _tlsPeer;
 
@@ -40,9 +41,11 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
     public async Task<HandshakeResult> InitiateAsync(EntityName? target, CancellationToken cancellationToken)
     {
         _reader = new FrameReader(_channel);
-        await _channel.SendAsync(Banner.Encode(options.Mode), cancellationToken).ConfigureAwait(false);
-        await ReadAndValidateBannerAsync(cancellationToken).ConfigureAwait(false);
-        if (options.Mode == DataPlaneMode.Secure)
+        await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
+        DataPlaneMode accepted = await ReadBannerAsync(cancellationToken).ConfigureAwait(false);
+        _mode = accepted >= _mode ? accepted : throw new HandshakeException(
+            HandshakeFailure.WrongMode, "ms_mode mismatch: the peer uses crc, but this process requires secure");
+        if (_mode == DataPlaneMode.Secure)
         {
             await StartTlsAsync(stream => stream.AuthenticateAsClientAsync(CreateClientTlsOptions(), cancellationToken)).ConfigureAwait(
                 false);
@@ -71,17 +74,17 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         _reader = new FrameReader(_channel);
         try
         {
-            await ReadAndValidateBannerAsync(cancellationToken).ConfigureAwait(false);
+            _mode = await ReadBannerAsync(cancellationToken).ConfigureAwait(false) == DataPlaneMode.Secure ? DataPlaneMode.Secure : _mode;
         }
-        catch (HandshakeException e) when (e.Reason is HandshakeFailure.WrongMode or HandshakeFailure.WrongVersion)
+        catch (HandshakeException e) when (e.Reason == HandshakeFailure.WrongVersion)
         {
-            // Send our banner so that the initiator can see whether the mode or the version differs.
-            await _channel.SendAsync(Banner.Encode(options.Mode), cancellationToken).ConfigureAwait(false);
+            // Send our banner so that the initiator can see that the version differs.
+            await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
             throw;
         }
 
-        await _channel.SendAsync(Banner.Encode(options.Mode), cancellationToken).ConfigureAwait(false);
-        if (options.Mode == DataPlaneMode.Secure)
+        await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
+        if (_mode == DataPlaneMode.Secure)
         {
             await StartTlsAsync(stream => stream.AuthenticateAsServerAsync(CreateServerTlsOptions(), cancellationToken)).ConfigureAwait(
                 false);
@@ -146,12 +149,9 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         _reader.MaxPayload = 0;
     }
 
-    private async Task ReadAndValidateBannerAsync(CancellationToken cancellationToken)
-    {
-        byte[] banner = await _reader!.ReadRawAsync(Banner.Bytes, cancellationToken).ConfigureAwait(false)
-            ?? throw new HandshakeException(HandshakeFailure.NotCairn, "the peer closed the connection before sending its banner");
-        Banner.Validate(banner, options.Mode);
-    }
+    private async Task<DataPlaneMode> ReadBannerAsync(CancellationToken cancellationToken) => Banner.Decode(
+        await _reader!.ReadRawAsync(Banner.Bytes, cancellationToken).ConfigureAwait(false)
+        ?? throw new HandshakeException(HandshakeFailure.NotCairn, "the peer closed the connection before sending its banner"));
 
     private ByteString CreateHello(string target) => new Hello
     {
@@ -159,9 +159,9 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
         Entity = options.Identity.Name.ToString(),
         Target = target,
         Version = Banner.ProtocolVersion,
-        Mode = (uint)options.Mode,
+        Mode = (uint)_mode,
         Nonce = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(NonceBytes)),
-        Certificate = options.Mode == DataPlaneMode.Crc ? ByteString.CopyFrom(options.Identity.Certificate.RawData) : ByteString.Empty,
+        Certificate = _mode == DataPlaneMode.Crc ? ByteString.CopyFrom(options.Identity.Certificate.RawData) : ByteString.Empty,
     }.ToByteString();
 
     private static Hello ParseHello(ByteString bytes)
@@ -186,7 +186,7 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
                 $"fsid mismatch: the peer belongs to cluster {peerFsid}, but this process belongs to {options.Fsid}");
         }
 
-        if (hello.Version != Banner.ProtocolVersion || hello.Mode != (uint)options.Mode || hello.Nonce.Length != NonceBytes)
+        if (hello.Version != Banner.ProtocolVersion || hello.Mode != (uint)_mode || hello.Nonce.Length != NonceBytes)
         {
             throw new HandshakeException(HandshakeFailure.WrongVersion, "the peer's Hello frame does not match its banner");
         }
@@ -229,7 +229,7 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
     }
 
     private ByteString Sign(ReadOnlySpan<byte> role, ReadOnlySpan<byte> initiator, ReadOnlySpan<byte> acceptor) =>
-        options.Mode == DataPlaneMode.Secure
+        _mode == DataPlaneMode.Secure
             ? ByteString.Empty
             : ByteString.CopyFrom(options.Identity.Sign(HandshakeTranscript.Build(role, initiator, acceptor)));
 
@@ -247,18 +247,18 @@ internal sealed class Handshaker(Socket socket, IByteChannel plain, HostPort rem
 
     private async Task StartTlsAsync(Func<SslStream, Task> authenticate)
     {
-        SslStream stream = new(new NetworkStream(socket, ownsSocket: false), leaveInnerStreamOpen: false);
-        _channel = new TlsChannel(socket, stream);
+        TlsChannel channel = new(_channel);
+        _channel = channel;
         try
         {
-            await authenticate(stream).ConfigureAwait(false);
+            await authenticate(channel.Tls).ConfigureAwait(false);
         }
         catch (AuthenticationException e)
         {
             throw new HandshakeException(HandshakeFailure.NotAuthenticated, $"TLS handshake failed: {e.Message}", e);
         }
 
-        _tlsPeer = stream.RemoteCertificate as X509Certificate2
+        _tlsPeer = channel.Tls.RemoteCertificate as X509Certificate2
             ?? throw new HandshakeException(HandshakeFailure.NotAuthenticated, "the peer did not present a certificate");
         _reader!.Dispose();
         _reader = new FrameReader(_channel);

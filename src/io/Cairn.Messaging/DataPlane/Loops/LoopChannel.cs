@@ -86,17 +86,12 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
         }
     }
 
-    /// <summary>
-    /// Marks the handshake as complete. From now on, callers continue on the loop's thread, and only <see cref="Abort"/> cancels their
-    /// waits.
-    /// </summary>
     public void MarkEstablished()
     {
         _receiving.Waiter.ContinuesOnThreadPool = false;
         _sending.MarkEstablished();
     }
 
-    /// <summary>Moves the socket to another loop, starting with the next receive.</summary>
     public void MoveToEventLoop(EventLoop loop) => Volatile.Write(ref _next, loop);
 
     public ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>

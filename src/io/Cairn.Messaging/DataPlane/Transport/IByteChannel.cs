@@ -1,3 +1,4 @@
+using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Objects;
 
 namespace Cairn.Messaging.DataPlane.Transport;
@@ -27,6 +28,19 @@ internal interface IByteChannel : IDisposable
 
     /// <summary>Whether the peer has closed the stream. Data that it sent earlier may still be unread.</summary>
     bool HasHungUp { get; }
+
+    /// <summary>
+    /// Marks the handshake as complete. From now on, callers continue on the loop's thread, and only <see cref="Abort"/> cancels their
+    /// waits.
+    /// </summary>
+    void MarkEstablished()
+    {
+    }
+
+    /// <summary>Moves the socket to another loop, starting with the next receive.</summary>
+    void MoveToEventLoop(EventLoop loop)
+    {
+    }
 
     /// <summary>Shuts down both directions. Pending calls fail.</summary>
     void Abort();

@@ -1,44 +1,174 @@
+using System.Buffers;
 using System.Net.Security;
-using System.Net.Sockets;
+using System.Runtime.CompilerServices;
+using Cairn.Messaging.DataPlane.Loops;
 
 namespace Cairn.Messaging.DataPlane.Transport;
 
-/// <summary>A byte channel over TLS.</summary>
-internal sealed class TlsChannel(Socket socket, SslStream stream) : IByteChannel
+/// <summary>A byte channel over TLS. It runs on the event loop of the channel beneath it, which it owns.</summary>
+/// <remarks>
+/// <see cref="SslStream"/> reads and writes one record of 16 KiB at a time. The records are buffered here, so that one system call carries
+/// many of them.
+/// </remarks>
+internal sealed class TlsChannel : IByteChannel
 {
+    /// <summary>Plaintext is encrypted in chunks of this size, so that the records are still in the L2 cache when they are sent.</summary>
+    private const int ChunkBytes = 224 << 10;
+
+    private readonly IByteChannel _plain;
+    private readonly RecordStream _records;
+
+    public TlsChannel(IByteChannel plain)
+    {
+        _plain = plain;
+        _records = new RecordStream(plain);
+        Tls = new SslStream(_records);
+    }
+
+    /// <summary>The TLS session, which the caller must authenticate before it uses the channel.</summary>
+    public SslStream Tls { get; }
+
+    public bool HasHungUp => _plain.HasHungUp;
+
     public ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>
-        stream.ReadAsync(buffer, cancellationToken);
+        Tls.ReadAsync(buffer, cancellationToken);
 
-    public ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken) =>
-        stream.WriteAsync(bytes, cancellationToken);
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    public async ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
+    {
+        await EncryptAsync(bytes).ConfigureAwait(false);
+        await _records.SendPendingAsync().ConfigureAwait(false);
+    }
 
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     public async ValueTask SendAsync(List<ArraySegment<byte>> parts, CancellationToken cancellationToken)
     {
         foreach (ArraySegment<byte> part in parts)
         {
-            await stream.WriteAsync(part, cancellationToken).ConfigureAwait(false);
+            await EncryptAsync(part).ConfigureAwait(false);
         }
+
+        await _records.SendPendingAsync().ConfigureAwait(false);
     }
 
-    public bool HasHungUp => SocketConfigurator.HasHungUp(socket);
+    public void MarkEstablished() => _plain.MarkEstablished();
 
-    public void Abort()
-    {
-        try
-        {
-            socket.Shutdown(SocketShutdown.Both);
-        }
-        catch (Exception e) when (e is SocketException or ObjectDisposedException)
-        {
-            // The socket is already closed.
-        }
+    public void MoveToEventLoop(EventLoop loop) => _plain.MoveToEventLoop(loop);
 
-        socket.Dispose();
-    }
+    public void Abort() => _plain.Abort();
 
     public void Dispose()
     {
-        Abort();
-        stream.Dispose();
+        _plain.Dispose();
+        Tls.Dispose();
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    private async ValueTask EncryptAsync(ReadOnlyMemory<byte> bytes)
+    {
+        while (!bytes.IsEmpty)
+        {
+            if (_records.PendingBytes >= ChunkBytes)
+            {
+                await _records.SendPendingAsync().ConfigureAwait(false);
+            }
+
+            int length = Math.Min(bytes.Length, ChunkBytes - _records.PendingBytes);
+            Tls.Write(bytes.Span[..length]);
+            bytes = bytes[length..];
+        }
+    }
+
+    /// <summary>The ciphertext. Synchronous writes are collected. Asynchronous ones, which the handshake makes, are sent.</summary>
+    private sealed class RecordStream(IByteChannel plain) : Stream
+    {
+        private const int MinReceiveBytes = 8 << 10;
+        private const int MaxReceiveBytes = 128 << 10;
+
+        /// <summary>A chunk with the overhead of its records.</summary>
+        private const int SendBytes = 256 << 10;
+
+        private byte[] _input = [];
+        private int _start;
+        private int _end;
+        private byte[]? _output;
+
+        public int PendingBytes { get; private set; }
+
+        public override bool CanRead => true;
+
+        public override bool CanWrite => true;
+
+        public override bool CanSeek => false;
+
+        public override long Length => throw new NotSupportedException();
+
+        public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
+
+        [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+        public async ValueTask SendPendingAsync()
+        {
+            (byte[]? output, int length, _output, PendingBytes) = (_output, PendingBytes, null, 0);
+            if (output is not null)
+            {
+                await plain.SendAsync(output.AsMemory(0, length), CancellationToken.None).ConfigureAwait(false);
+                ArrayPool<byte>.Shared.Return(output);
+            }
+        }
+
+        public override void Write(ReadOnlySpan<byte> buffer)
+        {
+            // OpenSSL prepends its replies to key updates, of which a hostile peer can request any number.
+            if (!buffer.TryCopyTo((_output ??= ArrayPool<byte>.Shared.Rent(SendBytes)).AsSpan(PendingBytes)))
+            {
+                throw new IOException("the peer has requested too many TLS key updates");
+            }
+
+            PendingBytes += buffer.Length;
+        }
+
+        public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
+
+        public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default) =>
+            plain.SendAsync(buffer, cancellationToken);
+
+        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
+            _start < _end ? ValueTask.FromResult(Take(buffer.Span)) : ReceiveAsync(buffer, cancellationToken);
+
+        public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public override void Flush()
+        {
+            // The channel sends the records once it has encrypted a batch.
+        }
+
+        public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
+
+        public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
+
+        public override void SetLength(long value) => throw new NotSupportedException();
+
+        [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+        private async ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken)
+        {
+            // The buffer follows the size of the previous receive, so that a connection that only carries pings holds little memory.
+            int size = Math.Clamp(_end * 4, MinReceiveBytes, MaxReceiveBytes);
+            if (size > _input.Length || size <= _input.Length / 8)
+            {
+                ArrayPool<byte>.Shared.Return(_input);
+                _input = ArrayPool<byte>.Shared.Rent(size);
+            }
+
+            (_start, _end) = (0, await plain.ReceiveAsync(_input, cancellationToken).ConfigureAwait(false));
+            return Take(buffer.Span);
+        }
+
+        private int Take(Span<byte> buffer)
+        {
+            int length = Math.Min(buffer.Length, _end - _start);
+            _input.AsSpan(_start, length).CopyTo(buffer);
+            _start += length;
+            return length;
+        }
     }
 }

@@ -1,0 +1,85 @@
+using Cairn.Linux;
+using Cairn.Volumes.Writing;
+
+namespace Cairn.Volumes;
+
+/// <summary>Creates volumes in the LUKS format, which <see cref="VolumeAttachOptions.Passphrase"/> unlocks.</summary>
+public static class VolumeEncryption
+{
+    /// <summary>The number of bytes at the start of an encrypted volume that its LUKS header occupies.</summary>
+    public const int HeaderBytes = LuksDevice.HeaderBytes;
+
+    /// <summary>The two copies of the LUKS2 metadata, and the first keyslot. The other keyslots are unused.</summary>
+    private const int UsedHeaderBytes = 288 << 10;
+
+    /// <summary>
+    /// Makes an empty volume an encrypted one, by writing a LUKS2 header. This runs cryptsetup, but needs no privileges. A volume that
+    /// already has a header is never changed, whatever its passphrase is.
+    /// </summary>
+    /// <param name="passphrase">1 to 8,192 bytes. It does not leave this host.</param>
+    /// <returns>False if the volume already has a LUKS header.</returns>
+    /// <exception cref="VolumeException">The volume contains other data, is too small, or is locked by another process.</exception>
+    /// <exception cref="IOException">cryptsetup failed.</exception>
+    public static async Task<bool> FormatLuksAsync(
+        this Volume volume, ReadOnlyMemory<byte> passphrase, CancellationToken cancellationToken = default)
+    {
+        VolumeInfo info = volume.Info;
+        ValidatePassphrase(passphrase);
+        if (await HasLuksHeaderAsync(volume, cancellationToken).NoContext())
+        {
+            return false;
+        }
+
+        if (volume.Size <= HeaderBytes || info.ObjectSize < UsedHeaderBytes)
+        {
+            throw new VolumeException(
+                ErrorCode.InvalidArgument, $"cannot encrypt volume {info}: it must exceed 16 MiB, and have objects of at least 512 KiB");
+        }
+
+        byte[] header = await CreateLuksHeaderAsync(passphrase, cancellationToken).NoContext();
+        await volume
+            .AcquireLockAsync(s => s.Owners.Count == 0 ? null : $"volume {info} is locked by {ExclusiveLock.FormatOwners(s.Owners)}")
+            .WaitAsync(cancellationToken).NoContext();
+
+        // Only the cluster can prove that the volume is empty. A header may be missing because it is damaged.
+        if (await volume.MapAsync(0, volume.Size, cancellationToken).AnyAsync(static e => e.IsData, cancellationToken).NoContext())
+        {
+            return await HasLuksHeaderAsync(volume, cancellationToken).NoContext() ? false : throw new VolumeException(
+                ErrorCode.NotEmpty,
+                $"volume {info} contains data but no LUKS header, so it was not encrypted; copy the data to a new volume");
+        }
+
+        // A write within one object is atomic, so the volume is either still empty or complete.
+        await volume.WriteAsync(0, header, cancellationToken).NoContext();
+        return true;
+    }
+
+    internal static void ValidatePassphrase(ReadOnlyMemory<byte> passphrase)
+    {
+        if (passphrase.Length is 0 or > 8192)
+        {
+            throw new VolumeException(ErrorCode.InvalidArgument, "the key of an encrypted volume must have 1 to 8,192 bytes");
+        }
+    }
+
+    private static async Task<byte[]> CreateLuksHeaderAsync(ReadOnlyMemory<byte> passphrase, CancellationToken cancellationToken)
+    {
+        await using FileStream file =
+            new(Path.GetTempFileName(), FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite, 0, FileOptions.DeleteOnClose);
+        file.SetLength(2 * HeaderBytes);
+
+        // By default, unlocking takes up to 1 GiB of memory, which a node's pods may not have to spare.
+        string[] options = ["--sector-size=4096", "--pbkdf-memory=65536", "--iter-time=500", "--disable-locks"];
+        await new LuksDevice(file.Name).FormatAsync(passphrase, options, cancellationToken).NoContext();
+        byte[] header = new byte[UsedHeaderBytes];
+        await file.ReadExactlyAsync(header, cancellationToken).NoContext();
+        return header;
+    }
+
+    private static async Task<bool> HasLuksHeaderAsync(Volume volume, CancellationToken cancellationToken)
+    {
+        byte[] start = new byte[LuksDevice.Magic.Length];
+        await volume.ReadAsync(0, start, cancellationToken).NoContext();
+        return LuksDevice.Magic.SequenceEqual(start);
+    }
+}

@@ -1,0 +1,78 @@
+using System.Security.Cryptography;
+using Cairn.Maps.Commands;
+using Google.Protobuf;
+
+namespace Cairn.Security;
+
+/// <summary>
+/// The key that unseals a cluster's secrets after its monitors have been lost. It is an RSA key, so that monitors and OSDs can seal secrets
+/// with the public half, while the private half stays outside the cluster.
+/// </summary>
+public sealed class RecoveryKey : IDisposable
+{
+    private const int Bits = 4096;
+    private const int MaxFileChars = 1 << 16;
+
+    private readonly RSA _rsa;
+
+    private RecoveryKey(RSA rsa) => _rsa = rsa;
+
+    /// <summary>The public half, as the map stores it.</summary>
+    public ByteString PublicKey => ByteString.CopyFrom(_rsa.ExportSubjectPublicKeyInfo());
+
+    public static RecoveryKey Generate() => new(RSA.Create(Bits));
+
+    /// <summary>Reads a PEM file, or standard input if the path is "-".</summary>
+    /// <exception cref="IdentityException">The file does not contain a private key.</exception>
+    public static RecoveryKey Read(string path)
+    {
+        using StreamReader file = path == "-" ? new(Console.OpenStandardInput()) : new(path);
+        char[] text = new char[MaxFileChars];
+        return Parse(new string(text, 0, file.ReadBlock(text)), path);
+    }
+
+    /// <param name="source">The origin of the text, for the error message.</param>
+    /// <inheritdoc cref="Read" path="/exception"/>
+    public static RecoveryKey Parse(string pem, string source) => TryImport(rsa =>
+    {
+        rsa.ImportFromPem(pem);
+        _ = rsa.ExportPkcs8PrivateKey(); // Fails for the public half, which anybody can get.
+    }) ?? throw new IdentityException(ErrorCode.WrongKey, $"{source} is not a recovery key: expected a private RSA-{Bits} key in PEM");
+
+    /// <returns>A key that can only seal, or null if the bytes are not the public half of a recovery key.</returns>
+    public static RecoveryKey? FromPublicKey(ByteString key) => TryImport(rsa => rsa.ImportSubjectPublicKeyInfo(key.Span, out _));
+
+    public string ToPem() => _rsa.ExportPkcs8PrivateKeyPem() + "\n";
+
+    public ByteString Seal(Secret secret) => ByteString.CopyFrom(_rsa.Encrypt(secret.ToByteArray(), RSAEncryptionPadding.OaepSHA256));
+
+    /// <returns>Null if the secret was not sealed for this key.</returns>
+    public Secret? TryUnseal(ByteString sealedSecret)
+    {
+        try
+        {
+            return Secret.Parser.ParseFrom(_rsa.Decrypt(sealedSecret.Span, RSAEncryptionPadding.OaepSHA256));
+        }
+        catch (Exception e) when (e is CryptographicException or InvalidProtocolBufferException)
+        {
+            return null;
+        }
+    }
+
+    public void Dispose() => _rsa.Dispose();
+
+    private static RecoveryKey? TryImport(Action<RSA> import)
+    {
+        RSA rsa = RSA.Create();
+        try
+        {
+            import(rsa);
+            return rsa.KeySize == Bits ? new RecoveryKey(rsa) : throw new CryptographicException();
+        }
+        catch (Exception e) when (e is CryptographicException or ArgumentException)
+        {
+            rsa.Dispose();
+            return null;
+        }
+    }
+}
