@@ -66,6 +66,18 @@ public sealed class DiskKeyManagerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Rotations_that_overtake_each_other_do_not_fill_the_header()
+    {
+        for (uint step = 0; step < 8; step++)
+        {
+            await Manager.AdvanceRotationAsync(Policy(2 + (step / 2)), Token);
+        }
+
+        Assert.InRange((await Devices[0].ReadHeaderAsync(Token)).Tokens.Length, 1, 2);
+        Assert.InRange(_store.Secrets.Count, 1, 2);
+    }
+
+    [Fact]
     public async Task An_outdated_map_does_not_undo_a_rotation() => Assert.False(await Manager.AdvanceRotationAsync(Policy(0), Token));
 
     [Fact]

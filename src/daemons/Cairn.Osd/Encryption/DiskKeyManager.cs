@@ -85,12 +85,9 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
 
         // This fails before a new key is stored, which would make the monitors take an OSD that cannot be unlocked for a healthy one.
         Secret[] working = await Task.WhenAll(devices.Select(device => FindKeyAsync(device, keys, token)));
-        if (Array.Find(keys, k => k.Name == GetKeyName(policy)) is not { } wanted)
-        {
-            await CreateKeyAsync(policy, token);
-            return true;
-        }
 
+        // A rotation is finished before the next one starts, because a header has room for only 14 tokens.
+        Secret wanted = keys.MaxBy(static k => DiskKeyName.Parse(k.Name)?.Epoch)!;
         foreach ((LuksDevice device, Secret existing) in devices.Zip(working))
         {
             if (await ChooseStepAsync(device, existing, wanted, policy, token) is { } step)
@@ -100,13 +97,15 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
             }
         }
 
-        if (Array.Find(keys, k => k.Name != wanted.Name) is not { } old)
+        if (Array.Find(keys, k => k.Name != wanted.Name) is { } old)
         {
-            return false;
+            await store.ApplyAsync(new Command { SecretRemove = new Secret { Owner = Name, Name = old.Name } }, token);
+            return true;
         }
 
-        await store.ApplyAsync(new Command { SecretRemove = new Secret { Owner = Name, Name = old.Name } }, token);
-        return true;
+        bool isOutdated = wanted.Name != GetKeyName(policy);
+        await (isOutdated ? CreateKeyAsync(policy, token) : Task.CompletedTask);
+        return isOutdated;
     }
 
     /// <returns>The next change to the device's header, or null if it has only the wanted key.</returns>
