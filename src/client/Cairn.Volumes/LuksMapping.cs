@@ -47,6 +47,18 @@ internal static class LuksMapping
         // A key in the kernel's keyring would have to be supplied again for each resize. Discards return space to the pool.
         string[] options = ["--disable-keyring", "--allow-discards", .. raw.IsReadOnly ? ["--readonly"] : (string[])[]];
         string name = Prefix + raw.Volume.Replace('/', '=');
+        if (attached.Encrypted is null && File.Exists($"/dev/mapper/{name}"))
+        {
+            throw new VolumeException(
+                ErrorCode.VolumeMounted,
+                $"/dev/mapper/{name} still belongs to a volume that was renamed or forcibly detached; unmount and detach that first");
+        }
+
+        if (!await device.HasHeaderAsync(token).NoContext())
+        {
+            throw new VolumeException(ErrorCode.NotEncrypted, $"volume {raw.Volume} has no valid LUKS header");
+        }
+
         if (!await (attached.Encrypted is null
             ? device.TryOpenAsync(name.Length <= MaxNameLength ? name : Prefix + Path.GetFileName(raw.Device), passphrase, options, token)
             : device.TestAsync(passphrase, null, token)).NoContext())

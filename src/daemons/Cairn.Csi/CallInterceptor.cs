@@ -85,7 +85,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         ErrorCode.ConfirmationRequired => StatusCode.Aborted, // Another call has just expanded the volume further.
         ErrorCode.VolumeInUse or ErrorCode.VolumeMounted or ErrorCode.VolumeFenced or ErrorCode.VolumeDamaged or ErrorCode.VolumeRestoring
             or ErrorCode.VolumeIncomplete or ErrorCode.UpgradeRequired or ErrorCode.IoError
-            or ErrorCode.NotEmpty => StatusCode.FailedPrecondition,
+            or ErrorCode.NotEmpty or ErrorCode.NotEncrypted => StatusCode.FailedPrecondition,
         _ => StatusCode.Unavailable,
     };
 

@@ -33,6 +33,10 @@ public sealed record LuksDevice(string Path)
         ],
         key, token);
 
+    /// <summary>Whether the device has a valid LUKS header.</summary>
+    public async Task<bool> HasHeaderAsync(CancellationToken token) =>
+        await Tool.TryRunAsync(CreateCommand(["isLuks", Path]), notFound: 1, token).ConfigureAwait(false) is not null;
+
     /// <summary>Maps the decrypted data as /dev/mapper/NAME.</summary>
     /// <returns>False if the key is wrong.</returns>
     public async Task<bool> TryOpenAsync(string name, ReadOnlyMemory<byte> key, string[] options, CancellationToken token)

@@ -27,6 +27,8 @@ public sealed class UnitFileTests
     [Theory]
     [InlineData("cairn-nbd")]
     [InlineData("cairn-attach@")]
+    [InlineData("cairn-attach-encrypted@")]
+    [InlineData("cairn-unlock@")]
     public void A_unit_that_runs_as_root_is_confined(string unit)
     {
         Assert.Contains("~@privileged", GetValues(unit, "SystemCallFilter"));

@@ -38,17 +38,22 @@ public sealed class VolumeAdmin
     public async Task<VolumeAttachment> AttachAsync(
         VolumePath path, VolumeAttachOptions options, CancellationToken cancellationToken = default)
     {
-        if (options is { Passphrase: { } passphrase, IsReadOnly: false } && path.Snapshot is null)
+        VolumeAttacher attacher = new();
+        try
+        {
+            return await attacher.AttachAsync($"{path}", options, cancellationToken);
+        }
+        catch (VolumeException e) when (e.Code == ErrorCode.NotEncrypted.GetName() && !options.IsReadOnly && path.Snapshot is null)
         {
             VolumePool pool = await OpenPoolAsync(path.Pool, cancellationToken);
             await using Volume volume = await pool.OpenAsync(path.Name.Replace(":shared", ""), cancellationToken: cancellationToken);
-            if (await volume.FormatLuksAsync(passphrase, cancellationToken))
+            if (await volume.FormatLuksAsync(options.Passphrase, cancellationToken))
             {
                 _monitors.Notify($"volume {path} was empty, and is now encrypted with this key");
             }
         }
 
-        return await new VolumeAttacher().AttachAsync($"{path}", options, cancellationToken);
+        return await attacher.AttachAsync($"{path}", options, cancellationToken);
     }
 
     /// <summary>Lists volumes by pool and name.</summary>

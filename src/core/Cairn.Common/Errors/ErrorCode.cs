@@ -136,6 +136,9 @@ public enum ErrorCode
     /// <summary>The operation needs a recovery key, and none has been created or specified.</summary>
     RecoveryKeyRequired = 310,
 
+    /// <summary>A key was specified for a volume that has no LUKS header.</summary>
+    NotEncrypted = 311,
+
     /// <summary>No monitor responded, or the monitors have no quorum.</summary>
     MonitorUnreachable = 400,
 
