@@ -36,10 +36,38 @@ public sealed class SecretTests
 
         await cluster.DevAsync("kill", "mon.a");
         Directory.Delete(PathOf("mon.a"), recursive: true);
+        ProcessResult rebuilt = await CairnExecutable.RunAsync("cairn-mon", ["rebuild", "--id", "a", "--conf", cluster.ConfPath]);
+        Assert.Contains("client.owner", rebuilt.Error, StringComparison.Ordinal);
         string[] restore = ["restore", PathOf("backup"), "--id", "a", "--conf", cluster.ConfPath];
         ErrorAssert.Printed(ErrorCode.RecoveryKeyRequired, (await CairnExecutable.RunAsync("cairn-mon", restore)).Error);
         (await CairnExecutable.RunAsync("cairn-mon", [.. restore, "--recovery-key", PathOf("recovery.key")])).EnsureSuccess();
         await cluster.DevAsync("start", "mon.a");
         Assert.Equal(Value, await owner.Secrets.GetAsync("s3/key"));
+    }
+
+    [Fact]
+    public async Task A_recovery_key_is_written_only_to_a_new_file_and_never_replaced_by_an_old_one()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
+        string[] create = ["encryption", "recovery-key", "create"];
+        string exposed = Path.Combine(cluster.DataDirectory, "exposed");
+        await cluster.CairnAsync([.. create, exposed]);
+        await cluster.CairnAsync([.. create, "--replace", exposed + ".new"]);
+
+        ErrorAssert.Printed(ErrorCode.AlreadyExists, (await cluster.TryCairnAsync([.. create, "--replace", exposed])).Error);
+        ErrorAssert.Printed(ErrorCode.InvalidArgument, (await cluster.TryCairnAsync([.. create, "/dev/null"])).Error);
+    }
+
+    [Fact]
+    public async Task Revoking_a_host_locks_out_its_OSD_but_never_the_quorum()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);
+        string[] revoke = ["host", "revoke", "--yes-i-really-mean-it"];
+        await using CairnAdmin admin = new(CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"));
+        string host = (await admin.Hosts.ListAsync()).Single(static h => h.Osds.Contains(1)).Host;
+
+        Assert.Contains("quorum", (await cluster.TryCairnAsync([.. revoke, "a"])).Error, StringComparison.Ordinal);
+        Assert.StartsWith("revoked osd.1;", await cluster.CairnAsync([.. revoke, host]), StringComparison.Ordinal);
+        await cluster.CairnAsync("wait", "osd", "1", "down");
     }
 }

@@ -136,6 +136,41 @@ public sealed class SecretTests
         Assert.Empty(_world.State.Secrets.All);
     }
 
+    [Theory]
+    [InlineData(false, 1)]
+    [InlineData(true, 0)]
+    public void A_restored_secret_goes_only_to_the_client_that_stored_it(bool isRecreated, int restored)
+    {
+        AuthAdd add = new() { Entity = "client.app", Caps = new() { Mon = "allow rw" } };
+        _world.Command(new() { AuthAdd = add });
+        _world.Command(new() { SecretPut = Create(add.Entity, "old", "value") });
+        MonitorState backup = _world.State;
+        _world.Command(new() { AuthRevoke = new() { Entity = add.Entity } });
+        if (isRecreated)
+        {
+            _world.Command(new() { AuthRemove = new() { Entity = add.Entity, Confirm = true } });
+            _world.Command(new() { AuthAdd = add });
+        }
+
+        _world.Command(new() { SecretPut = Create(add.Entity, "new", "value") });
+        Rebuild(backup);
+
+        Assert.Equal(restored, _world.State.Secrets.All.Count());
+    }
+
+    [Fact]
+    public void Removing_a_client_that_has_secrets_needs_confirmation()
+    {
+        _world.Command(new() { AuthAdd = new() { Entity = "client.app", Caps = new() { Mon = "allow rw" } } });
+        _world.Command(new() { SecretPut = Create("client.app", "name", "value") });
+
+        ResultAssert.Is(ErrorCode.ConfirmationRequired, _world.Command(new() { AuthRemove = new() { Entity = "client.app" } }), "secret");
+    }
+
+    [Fact]
+    public void Replacing_the_recovery_key_with_itself_is_an_error() =>
+        ResultAssert.Is(ErrorCode.AlreadyExists, Set(new() { RecoveryKey = RecoveryKey, Replace = true }), "not replaced");
+
     [Fact]
     public void An_older_OSD_and_encryption_settings_exclude_each_other()
     {

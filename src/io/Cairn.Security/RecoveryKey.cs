@@ -37,7 +37,7 @@ public sealed class RecoveryKey : IDisposable
     {
         rsa.ImportFromPem(pem);
         _ = rsa.ExportPkcs8PrivateKey(); // Fails for the public half, which anybody can get.
-    }) ?? throw new IdentityException(ErrorCode.WrongKey, $"{source} is not a recovery key: expected a private RSA-{Bits} key in PEM");
+    }) ?? throw new IdentityException(ErrorCode.WrongKey, $"{source} is not a recovery key (a private RSA-{Bits} key in plain PEM)");
 
     /// <returns>A key that can only seal, or null if the bytes are not the public half of a recovery key.</returns>
     public static RecoveryKey? FromPublicKey(ByteString key) => TryImport(rsa => rsa.ImportSubjectPublicKeyInfo(key.Span, out _));

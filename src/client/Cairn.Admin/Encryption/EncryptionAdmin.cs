@@ -1,4 +1,5 @@
 using Cairn.Admin.Connection;
+using Cairn.Admin.Files;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Wire;
@@ -45,13 +46,23 @@ public sealed class EncryptionAdmin
         SetAsync(new() { Rotate = true }, cancellationToken);
 
     /// <summary>Creates the cluster's recovery key. Only its public half is sent to the monitors.</summary>
-    /// <param name="path">The file for the key. If it exists, its key is used, so that an interrupted call can be repeated.</param>
-    /// <param name="replace">Whether to replace an existing recovery key, which also rotates all disk keys.</param>
+    /// <param name="path">
+    /// The file for the key. If it exists, or is "-" for standard input, its key is used, so that an interrupted call can be repeated.
+    /// </param>
+    /// <param name="replace">Whether to replace an existing recovery key, which also rotates all disk keys. The file must be new.</param>
     public async Task<CommandOutcome> CreateRecoveryKeyAsync(
         string path, bool replace = false, CancellationToken cancellationToken = default)
     {
+        FileModeInfo? existing = path == "-" ? null : FileModeInfo.FromPath(path);
+        if (existing is { } file && (replace || !file.IsRegularFile))
+        {
+            throw file.IsRegularFile
+                ? new AdminException(ErrorCode.AlreadyExists, $"{path} exists, and may hold an old key; specify a new file")
+                : new AdminException(ErrorCode.InvalidArgument, $"{path} is not a regular file, so the key could not be stored durably");
+        }
+
         // The key is on disk before anything is sealed for it, and stays there unless the monitors have certainly refused it.
-        bool isNew = path != "-" && !File.Exists(path);
+        bool isNew = path != "-" && existing is null;
         using RecoveryKey key = isNew ? RecoveryKey.Generate() : RecoveryKey.Read(path);
         if (isNew)
         {

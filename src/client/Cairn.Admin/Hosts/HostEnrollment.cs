@@ -96,20 +96,35 @@ internal static class HostEnrollment
     public static async Task<IReadOnlyList<string>> RevokeAsync(
         MonitorConnection monitors, string host, bool confirm, CancellationToken cancellationToken)
     {
+        string monitor = host.Replace('.', '-');
+
         // An OSD that has never booted has no location, but the host's client may have created it to obtain a key.
         string[] List(OsdMap map, bool withUnplaced) =>
         [
             .. map.Auth.Keys.Where(client => client == $"client.{host}" && host != "admin"),
             .. map.GetOsdIds().Where(o => map.GetHostName(o.Value) is { } name ? name == host : withUnplaced).Select(static o => $"{o}"),
-            .. map.Monitors.Members.Where(m => m.Name == host.Replace('.', '-')).Select(static m => $"mon.{m.Name}"),
+            .. map.Monitors.Members.Where(m => m.Name == monitor).Select(static m => $"mon.{m.Name}"),
         ];
-        string[] known = List(await monitors.GetMapAsync(cancellationToken), withUnplaced: false);
-        if (known is [] || !confirm)
+        OsdMap current = await monitors.GetMapAsync(cancellationToken);
+        if (List(current, withUnplaced: false) is [])
         {
-            throw known is [] ? new AdminException(ErrorCode.HostNotFound, $"host '{host}' does not exist; see 'cairn host ls'")
-                : new AdminException(
-                    ErrorCode.ConfirmationRequired,
-                    $"this would disconnect {string.Join(", ", known)} immediately; pass --yes-i-really-mean-it to confirm");
+            throw new AdminException(ErrorCode.HostNotFound, $"host '{host}' does not exist; see 'cairn host ls'");
+        }
+
+        MonitorStatus[] voters =
+            [.. QuorumStatus.From(await monitors.GetMonStatAsync(cancellationToken)).Monitors.Where(static m => !m.Joining)];
+        if (voters.Count(m => m.InQuorum && m.Name != monitor) <= voters.Length / 2 && voters.Any(m => m.Name == monitor))
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                $"the quorum needs mon.{monitor}; first start or add other monitors, or run 'cairn mon rm {monitor}'");
+        }
+
+        if (!confirm)
+        {
+            throw new AdminException(
+                ErrorCode.ConfirmationRequired,
+                $"this would disconnect {string.Join(", ", List(current, withUnplaced: true))}; pass --yes-i-really-mean-it to confirm");
         }
 
         // The client comes first, and the list is read again, because it can create OSDs until it has been revoked.

@@ -32,7 +32,7 @@ internal static class EncryptionCommands
             "recovery-key", "Manage the key that unlocks encrypted OSDs and backups after all monitors have been lost.",
             Define(
                 "create", "Create the recovery key. The cluster keeps only its public half.",
-                LocalPath("file", "File to write the key to. If it exists, the key in it is used."),
+                LocalPath("file", "File to write the key to. If it exists, or is - for standard input, the key in it is used."),
                 Flag("--replace", "Replace the current recovery key, and all disk keys. Existing backups still need the old key."),
                 (cli, file, replace) => cli.ShowAsync(cli.Admin.Encryption.CreateRecoveryKeyAsync(file, replace, cli.Token))),
             Define(

@@ -71,7 +71,8 @@ internal static class Parameters
 
     /// <summary>Rejects paths that would lead .NET to a file that the user does not mean.</summary>
     public static string ParseLocalPath(string text) =>
-        text.Contains('\uFFFD', StringComparison.Ordinal) ? throw Invalid("path", text, "valid UTF-8")
+        text.Length == 0 ? throw Usage("a path must not be empty")
+        : text.Contains('\uFFFD', StringComparison.Ordinal) ? throw Invalid("path", text, "valid UTF-8")
         : Path.GetDirectoryName(text) is "/dev/fd" or "/proc/self/fd" && int.TryParse(Path.GetFileName(text), out int descriptor)
             && !StandardOutput.IsInherited(descriptor) ? throw Usage($"{text} was not passed to this process; sudo closes descriptors")
         : KernelPath.ResolveParents(text);

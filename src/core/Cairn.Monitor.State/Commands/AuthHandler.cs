@@ -125,6 +125,13 @@ internal static partial class AuthHandler
                 + "or pass --yes-i-really-mean-it");
         }
 
+        if (!command.Confirm && draft.Secrets.Of(command.Entity).Count is > 0 and var secrets)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"removing {command.Entity} would destroy its {secrets} secret(s); pass --yes-i-really-mean-it to confirm");
+        }
+
         bool found = draft.Map.Auth.ContainsKey(command.Entity);
         ChangeResult unpublished = draft.FeatureLevel < FeatureGates.HostGrants ? ChangeResult.Ok("")
             : CatalogEditor.Run(draft, ClientCaps.Administrator, e => VolumePublishHandler.UnpublishAll(e, command.Entity));

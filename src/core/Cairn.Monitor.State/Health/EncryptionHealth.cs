@@ -44,7 +44,7 @@ internal static class EncryptionHealth
                     .Except(policy.EncryptedOsds).Where(id => map.Osds[id] is { Destroyed: false, New: false })
                     .Select(static id => $"osd.{id}: replace it with 'cairn osd replace {id}'"),
             ],
-            static n => $"{n} OSD(s) are not encrypted, although others are");
+            static n => $"{n} OSD(s) are not encrypted, although the cluster uses encrypted OSDs");
     }
 
     private static bool SpansHosts(OsdMap map) => map.Osds.Where(static o => o is { Destroyed: false }).Select(static o => o!.DataAddress)

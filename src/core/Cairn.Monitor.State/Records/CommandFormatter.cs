@@ -100,10 +100,9 @@ public static partial class CommandFormatter
                 + $"{(create.Token?.KeepExisting == true ? " --keep-old" : "")}{FormatConfirmFlag(create.Confirm)}",
         Action.AuthRedeemToken => $"auth join (as {command.AuthRedeemToken.Entity})",
         Action.AuthSetTrustedCas => FormatRotation(command.AuthSetTrustedCas),
-        Action.EncryptionSet or Action.SecretPut or Action.SecretRemove => FormatEncryption(command),
         Action.MonAdd => $"mon {(command.MonAdd.IsMove ? "replace" : "add")} {command.MonAdd.Name} {command.MonAdd.Address}",
         Action.MonRemove => $"mon rm {command.MonRemove.Name}",
-        _ => FormatNamespaceCommand(command, map) ?? CrushCommandFormatter.Format(command) ?? $"{command.ActionCase}",
+        _ => FormatNamespaceCommand(command, map) ?? CrushCommandFormatter.Format(command) ?? FormatEncryption(command),
     };
 
     private static string FormatRotation(AuthSetTrustedCas step) =>
@@ -147,7 +146,8 @@ public static partial class CommandFormatter
         { EncryptionSet: { HasEncryptNewOsds: true } set } => $"encryption set-default {(set.EncryptNewOsds ? "on" : "off")}",
         { EncryptionSet: { HasRecoveryKey: true } set } => $"encryption recovery-key create{(set.Replace ? " --replace" : "")}",
         { EncryptionSet.HasConfirmedRecoveryKey: true } => "encryption recovery-key confirm",
-        _ => "encryption rotate",
+        { EncryptionSet: not null } => "encryption rotate",
+        _ => $"{command.ActionCase}",
     };
 
     private static string FormatFlags(ChangeFlags flags) =>

@@ -55,6 +55,14 @@ public sealed class MonitorRecoveryPlan
     /// <summary>The map to continue from.</summary>
     public OsdMap Map => _maps?.Newest ?? _saved.Map!;
 
+    /// <summary>The clients that have secrets, none of which is in the saved state.</summary>
+    public string[] ClientsWithLostSecrets => [.. Map.Encryption.SecretOwners.Keys.Except(ValidSecrets.Select(static s => s.Owner))];
+
+    private IEnumerable<Secret> ValidSecrets => _saved.Secrets.All.Where(secret =>
+        secret.Owner == SecretStore.Monitors ? HasDiskKeys : SecretHandler.HasSameOwner(Map, _saved.Map!, secret));
+
+    private bool HasDiskKeys => Map.Encryption.EncryptedOsds.Count > 0;
+
     /// <param name="saved">The state from a backup or a surviving monitor, or <see cref="MonitorState.Empty"/> if none is left.</param>
     /// <param name="newest">The newest maps that any OSD has, or null if no OSD was reached.</param>
     /// <param name="others">The newest map of each OSD that was reached.</param>
@@ -94,9 +102,9 @@ public sealed class MonitorRecoveryPlan
             : _saved.ClockMs;
 
         // The saved disk keys may be outdated, and the lost monitors may have been stolen. A rotation takes care of both.
-        bool hasDiskKeys = map.Encryption.EncryptedOsds.Count > 0;
-        uint keyEpoch = hasDiskKeys ? Math.Max(map.Epoch.Value, _saved.Epoch.Value) + 1 : map.Encryption.KeyEpoch;
-        OsdMap next = (map.WithEncryption(e => e.KeyEpoch = keyEpoch) with
+        uint keyEpoch = HasDiskKeys ? Math.Max(map.Epoch.Value, _saved.Epoch.Value) + 1 : map.Encryption.KeyEpoch;
+        OsdMap next = (map.WithEncryption(e => e.KeyEpoch = keyEpoch)
+            .WithEncryption(e => Array.ForEach(ClientsWithLostSecrets, client => e.SecretOwners.Remove(client))) with
         {
             Monitors = MonitorMap.Create([monitor], map.Monitors.Version + MaxMembershipChanges),
             NewestSnapshot = CanHaveSnapshots(map) ? map.NewestSnapshot + MaxUnknownSnapshots : 0,
@@ -110,10 +118,8 @@ public sealed class MonitorRecoveryPlan
             Osds = Enumerable.Range(0, map.Osds.Length)
                 .Where(i => map.Osds[i] is not null)
                 .ToImmutableSortedDictionary(static i => new OsdId(i), i => BuildOsdRecord(new OsdId(i), map.Osds[i]!, clock)),
-            Secrets = SecretStore.Create(_saved.Secrets.All
-                .Where(secret => SecretHandler.HasOwner(map, secret) || (hasDiskKeys && secret.Owner == SecretStore.Monitors))
-                .Concat((hasDiskKeys ? recoveryKeys ?? [] : []).Select(
-                    (key, i) => new Secret { Owner = SecretStore.Monitors, Name = $"{next.Epoch}/{i}", Value = key }))),
+            Secrets = SecretStore.Create(ValidSecrets.Concat((HasDiskKeys ? recoveryKeys ?? [] : []).Select(
+                (key, i) => new Secret { Owner = SecretStore.Monitors, Name = $"{next.Epoch}/{i}", Value = key }))),
             Volumes = (IsDivergent ? Volumes.VolumeCatalog.Empty : _saved.Volumes).Unload(map),
             Operations = _saved.Map?.Version == map.Version ? _saved.Operations : CancelOperations(map),
             StampUnixMs = map.ModifiedUnixMs,

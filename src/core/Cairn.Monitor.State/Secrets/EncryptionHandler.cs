@@ -38,12 +38,15 @@ internal static class EncryptionHandler
 
     // The disk keys are sealed for the previous recovery key, so they are replaced too.
     private static ChangeResult SetRecoveryKey(Draft draft, ByteString key, bool mayReplace) =>
-        key == draft.Map.Encryption.RecoveryKey ? ChangeResult.Ok("this already is the cluster's recovery key")
+        key == draft.Map.Encryption.RecoveryKey ? mayReplace
+            ? ChangeResult.Exists("the recovery key was not replaced, because this is the current one")
+            : ChangeResult.Ok("this already is the cluster's recovery key")
         : !draft.Map.Encryption.RecoveryKey.IsEmpty && !mayReplace ? ChangeResult.Exists(
             "the cluster already has a recovery key; to replace it, pass --replace, and keep the old key for existing backups")
         : Apply(
             draft, e => (e.RecoveryKey, e.RecoveryKeyConfirmed, e.KeyEpoch) = (key, false, draft.NextEpoch.Value),
-            "created the recovery key; store it outside the cluster, and run 'cairn encryption recovery-key confirm' with that copy");
+            "created the recovery key; store it outside the cluster, and run 'cairn encryption recovery-key confirm' with that copy"
+            + (mayReplace ? ". Keep the old key until 'cairn health' reports no pending rotation, and for existing backups" : ""));
 
     private static ChangeResult Apply(Draft draft, Action<EncryptionPolicy> change, string message)
     {

@@ -13,13 +13,17 @@ public static partial class SecretHandler
     /// <summary>A sealed secret must fit into one block of RSA-4096.</summary>
     private const int MaxValueBytes = 256;
 
-    /// <summary>An OSD gains one key for each rotation that begins before the previous one has finished.</summary>
+    /// <summary>An OSD has two keys during a rotation, and can gain two more each time the monitors are restored.</summary>
     private const int MaxPerOsd = 32;
 
     private const int MaxPerClient = 10_000;
 
     /// <summary>A backup seals every secret, at about 10,000 per second.</summary>
     private const int MaxOfAllClients = 30_000;
+
+    /// <summary>Whether a secret from an earlier state still belongs to the entity that has its owner's name.</summary>
+    public static bool HasSameOwner(OsdMap map, OsdMap earlier, Secret secret) => HasOwner(map, secret)
+        && map.Encryption.SecretOwners.GetValueOrDefault(secret.Owner) == earlier.Encryption.SecretOwners.GetValueOrDefault(secret.Owner);
 
     /// <summary>Whether the secret's owner exists, and in the case of an OSD, whether the secret is a key for its present disk.</summary>
     public static bool HasOwner(OsdMap map, Secret secret) => KeyRevocationHandler.ParseOsdEntity(secret.Owner) is { } osd
@@ -53,6 +57,10 @@ public static partial class SecretHandler
         {
             draft.Map = draft.Map.WithEncryption(e => e.EncryptedOsds.Insert(e.EncryptedOsds.Count(other => other < id), id));
         }
+        else if (osd is null && !draft.Map.Encryption.SecretOwners.ContainsKey(secret.Owner))
+        {
+            draft.Map = draft.Map.WithEncryption(e => e.SecretOwners.Add(secret.Owner, draft.NextEpoch.Value));
+        }
 
         return ChangeResult.Ok($"stored the secret '{secret.Name}'");
     }
@@ -65,6 +73,11 @@ public static partial class SecretHandler
         }
 
         draft.Secrets = draft.Secrets.Without(secret.Owner, secret.Name);
+        if (draft.Secrets.Of(secret.Owner).IsEmpty)
+        {
+            draft.Map = draft.Map.WithEncryption(e => e.SecretOwners.Remove(secret.Owner));
+        }
+
         ForgetRecoveryKeysIfUnneeded(draft);
         return ChangeResult.Ok($"removed the secret '{secret.Name}'");
     }
@@ -73,6 +86,7 @@ public static partial class SecretHandler
     internal static void RemoveAll(Draft draft, string owner)
     {
         draft.Secrets = draft.Secrets.Without(owner);
+        draft.Map = draft.Map.WithEncryption(e => e.SecretOwners.Remove(owner));
         if (KeyRevocationHandler.ParseOsdEntity(owner) is { } osd)
         {
             draft.Map = draft.Map.WithEncryption(e => e.EncryptedOsds.Remove(osd.Value));

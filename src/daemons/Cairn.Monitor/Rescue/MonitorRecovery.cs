@@ -45,6 +45,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
 
         MonitorRecoveryPlan plan = await CreatePlanAsync(UnsealSecrets(saved), cancellationToken);
         RequireRecoveryKey(plan.Map);
+        RequireClientSecrets(plan);
         await WriteStateAsync(existing, plan, cancellationToken);
     }
 
@@ -68,6 +69,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             RequireRecoveryKey(plan.Map); // This monitor has missed the creation or rotation of a disk key.
         }
 
+        RequireClientSecrets(plan);
         if (!isConfirmed)
         {
             throw new MonitorStartupException(
@@ -86,7 +88,17 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         if (map.Encryption.EncryptedOsds.Count is > 0 and var count
             && !sources.RecoveryKeys.Any(k => k.PublicKey == map.Encryption.RecoveryKey))
         {
-            ReportLostSecrets($"without the cluster's current recovery key, {count} encrypted OSD(s) may be unable to unlock their disks");
+            ReportMissingKey($"without the cluster's current recovery key, {count} encrypted OSD(s) may be unable to unlock their disks");
+        }
+    }
+
+    private void RequireClientSecrets(MonitorRecoveryPlan plan)
+    {
+        if (plan.ClientsWithLostSecrets is [var first, .. var others])
+        {
+            ReportLostSecrets(
+                ErrorCode.ConfirmationRequired, $"the secrets of {first} and {others.Length} other client(s) cannot be recovered this way",
+                "use 'cairn-mon restore' with a backup that has them");
         }
     }
 
@@ -96,17 +108,19 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         Secret?[] secrets = [.. saved.Secrets.All.Select(secret => key?.TryUnseal(secret.Value))];
         if (secrets.Count(static secret => secret is null) is > 0 and var lost)
         {
-            ReportLostSecrets($"without the recovery key that was current at the time of the backup, its {lost} secret(s) are lost");
+            ReportMissingKey($"without the recovery key that was current at the time of the backup, its {lost} secret(s) are lost");
         }
 
         return saved with { Secrets = SecretStore.Create(secrets.OfType<Secret>()) };
     }
 
-    private void ReportLostSecrets(string problem) => output.WriteLine(sources.AllowLostSecrets
+    private void ReportMissingKey(string problem) => ReportLostSecrets(
+        sources.RecoveryKeys.Length == 0 ? ErrorCode.RecoveryKeyRequired : ErrorCode.WrongKey, problem,
+        "pass that key with --recovery-key FILE");
+
+    private void ReportLostSecrets(ErrorCode code, string problem, string advice) => output.WriteLine(sources.AllowLostSecrets
         ? problem
-        : throw new MonitorStartupException(
-            sources.RecoveryKeys.Length == 0 ? ErrorCode.RecoveryKeyRequired : ErrorCode.WrongKey,
-            $"{problem}. Nothing was changed; pass that key with --recovery-key FILE, or if it is lost, pass --allow-lost-secrets"));
+        : throw new MonitorStartupException(code, $"{problem}. Nothing was changed; {advice}, or else pass --allow-lost-secrets"));
 
     private DataDirectoryLock? LockDirectory()
     {

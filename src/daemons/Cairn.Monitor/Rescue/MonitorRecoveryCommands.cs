@@ -41,7 +41,7 @@ internal static class MonitorRecoveryCommands
 
     private static readonly Option<bool> AllowLostSecrets = new("--allow-lost-secrets")
     {
-        Description = "Continue although a recovery key is missing. Encrypted OSDs may then be unable to start after a reboot.",
+        Description = "Continue although secrets or a recovery key are missing. Encrypted OSDs may then be unable to start again.",
     };
 
     /// <param name="load">Loads the configuration that a command line specifies.</param>
