@@ -377,7 +377,7 @@ def check_cluster():
     kubectl("uncordon", "n3")
     ok("the disruption budget follows ok-to-stop")
 
-    install(values | {"image": "localhost/cairn:2"})
+    install(values | {"image": "localhost/cairn:2", "cluster": values["cluster"] | {"encrypt": True, "options": {"ms_mode": "crc"}}})
 
     def is_upgraded():
         pods = get("pods", "-lapp in (cairn-mon, cairn-osd)")
@@ -387,6 +387,13 @@ def check_cluster():
     wait_for_commits("inner")
     assert read_records("inner", "n1", "found") == ["0"] and not read_records("inner", "n1", "errors")
     ok("a rolling upgrade replaced one pod at a time, and the database had no error")
+
+    # This kernel may lack dm-crypt, so 'scripts/soak encryption pods' creates the encrypted OSDs.
+    wait("the mode has changed", lambda: json.loads(cairn("encryption", "status", "-fjson"))["mode"] == "crc")
+    key = kubectl("get", "secret/cairn-recovery-key", '-ogo-template={{index .data "recovery.key" | base64decode}}')
+    kubectl("exec", "-i", "deploy/cairn-tools", "--", "cairn", "encryption", "recovery-key", "confirm", "-", text=key)
+    assert json.loads(cairn("encryption", "status", "-fjson"))["encrypt_new_osds"]
+    ok("that upgrade also changed the connection mode, and created the recovery key")
 
     remove_workloads("inner")
     helm("uninstall", "cairn")

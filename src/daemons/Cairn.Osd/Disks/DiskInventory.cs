@@ -111,6 +111,7 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
     private string GetUnavailableReason(string sys, long bytes, DiskContent content) =>
         content.Owner is { } owner
             ? $"{content}{(owner.Fsid == fsid ? "" : fsid == Guid.Empty ? $" of cluster {owner.Fsid}" : " of another cluster")}"
+                + (content.IsEncrypted ? ", encrypted" : "")
         : Directory.EnumerateDirectories(sys).Any(static part => File.Exists(Path.Combine(part, "partition"))) ? "has partitions"
         : HasEntries(sys, "holders") ? "is in use by another block device"
         : content.Kind != DiskContentKind.Empty ? content.ToString()
