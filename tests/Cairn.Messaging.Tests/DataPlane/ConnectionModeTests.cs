@@ -1,9 +1,11 @@
 using System.Net;
+using System.Net.Sockets;
 using Cairn.Common;
 using Cairn.Hosting.Listening;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Messaging.DataPlane.Handshake;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Messaging.Tests.DataPlane;
@@ -42,6 +44,21 @@ public sealed class ConnectionModeTests : IDisposable
         Enumerable.Range(0, checks).ToList().ForEach(_ => listener.CloseStalledConnections());
 
         ErrorAssert.Mentions((await server.Closed.WaitAsync(Hang.Limit))?.Message, "secure");
+    }
+
+    [Fact]
+    public async Task A_client_of_an_older_release_that_cannot_switch_to_secure_is_reported()
+    {
+        DataPlaneOptions options = _cluster.CreateOptions(Osd, DataPlaneMode.Secure);
+        await using DataListener listener = Listen(options, new RecordingHandler());
+        using TcpClient old = new(listener.Address.Host, listener.Address.Port);
+        NetworkStream stream = old.GetStream();
+        await stream.WriteAsync(Banner.Encode(DataPlaneMode.Crc));
+        await stream.ReadExactlyAsync(new byte[Banner.Bytes]);
+        old.Client.Shutdown(SocketShutdown.Send);
+        await stream.CopyToAsync(Stream.Null).WaitAsync(Hang.Limit);
+
+        Assert.Contains("127.0.0.1", Assert.Single(options.RejectionLog.Reasons), StringComparison.Ordinal);
     }
 
     private static DataListener Listen(DataPlaneOptions options, IFrameHandler handler) =>

@@ -302,6 +302,11 @@ public sealed class DataListener : IAsyncDisposable
         }
         catch
         {
+            if (handshaker.IsPeerModeTooWeak)
+            {
+                _options.RejectionLog.Record($"a client at {remote.Host} does not use the secure mode; upgrade it, or set its ms_mode");
+            }
+
             handshaker.Abort();
             throw;
         }

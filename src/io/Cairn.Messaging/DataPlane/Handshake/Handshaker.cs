@@ -33,6 +33,10 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     private DataPlaneMode _mode = options.RequiredMode;
     private FrameReader? _reader;
     private X509Certificate2? _tlsPeer;
+    private DataPlaneMode? _offered;
+
+    /// <summary>Whether the initiator offered crc, and has not switched to TLS as required. Older releases hang up instead.</summary>
+    public bool IsPeerModeTooWeak => _offered < _mode && _tlsPeer is null;
 
     /// <summary>The certificate from the peer's Hello, in crc mode.</summary>
     private X509Certificate2? _helloCertificate;
@@ -74,7 +78,8 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         _reader = new FrameReader(_channel);
         try
         {
-            _mode = await ReadBannerAsync(cancellationToken).ConfigureAwait(false) == DataPlaneMode.Secure ? DataPlaneMode.Secure : _mode;
+            _offered = await ReadBannerAsync(cancellationToken).ConfigureAwait(false);
+            _mode = _offered == DataPlaneMode.Secure ? DataPlaneMode.Secure : _mode;
         }
         catch (HandshakeException e) when (e.Reason == HandshakeFailure.WrongVersion)
         {
