@@ -146,6 +146,7 @@ public sealed class SecretTests
         _world.Command(new() { SecretPut = Create(add.Entity, "old", "value") });
         MonitorState backup = _world.State;
         _world.Command(new() { AuthRevoke = new() { Entity = add.Entity } });
+        _world.Command(new() { SecretRemove = Create(add.Entity, "old", "") });
         if (isRecreated)
         {
             _world.Command(new() { AuthRemove = new() { Entity = add.Entity, Confirm = true } });

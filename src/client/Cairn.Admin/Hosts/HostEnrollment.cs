@@ -98,15 +98,16 @@ internal static class HostEnrollment
     {
         string monitor = host.Replace('.', '-');
 
-        // An OSD that has never booted has no location, but the host's client may have created it to obtain a key.
-        string[] List(OsdMap map, bool withUnplaced) =>
+        // The host may also have the keys of OSDs that have never booted and so have no location, and of a monitor that was never added.
+        string[] List(OsdMap map, bool withPending) =>
         [
             .. map.Auth.Keys.Where(client => client == $"client.{host}" && host != "admin"),
-            .. map.GetOsdIds().Where(o => map.GetHostName(o.Value) is { } name ? name == host : withUnplaced).Select(static o => $"{o}"),
-            .. map.Monitors.Members.Where(m => m.Name == monitor).Select(static m => $"mon.{m.Name}"),
+            .. map.GetOsdIds().Where(o => map.GetHostName(o.Value) is { } name ? name == host : withPending).Select(static o => $"{o}"),
+            .. map.Monitors.FindMember(monitor) is not null || (withPending && host.Length <= MaxNameLength)
+                ? [$"mon.{monitor}"] : (string[])[],
         ];
         OsdMap current = await monitors.GetMapAsync(cancellationToken);
-        if (List(current, withUnplaced: false) is [])
+        if (List(current, withPending: false) is [])
         {
             throw new AdminException(ErrorCode.HostNotFound, $"host '{host}' does not exist; see 'cairn host ls'");
         }
@@ -124,12 +125,12 @@ internal static class HostEnrollment
         {
             throw new AdminException(
                 ErrorCode.ConfirmationRequired,
-                $"this would disconnect {string.Join(", ", List(current, withUnplaced: true))}; pass --yes-i-really-mean-it to confirm");
+                $"this would disconnect {string.Join(", ", List(current, withPending: true))}; pass --yes-i-really-mean-it to confirm");
         }
 
         // The client comes first, and the list is read again, because it can create OSDs until it has been revoked.
         List<string> revoked = [];
-        while (List(await monitors.GetMapAsync(cancellationToken), withUnplaced: true).Except(revoked).FirstOrDefault() is { } entity)
+        while (List(await monitors.GetMapAsync(cancellationToken), withPending: true).Except(revoked).FirstOrDefault() is { } entity)
         {
             await monitors.ApplyAsync(new() { AuthRevoke = new() { Entity = entity, Confirm = true } }, cancellationToken);
             revoked.Add(entity);

@@ -55,11 +55,9 @@ public sealed class MonitorRecoveryPlan
     /// <summary>The map to continue from.</summary>
     public OsdMap Map => _maps?.Newest ?? _saved.Map!;
 
-    /// <summary>The clients that have secrets, none of which is in the saved state.</summary>
-    public string[] ClientsWithLostSecrets => [.. Map.Encryption.SecretOwners.Keys.Except(ValidSecrets.Select(static s => s.Owner))];
-
-    private IEnumerable<Secret> ValidSecrets => _saved.Secrets.All.Where(secret =>
-        secret.Owner == SecretStore.Monitors ? HasDiskKeys : SecretHandler.HasSameOwner(Map, _saved.Map!, secret));
+    /// <summary>The clients that stored their first secret after the state was saved.</summary>
+    public string[] ClientsWithLostSecrets =>
+        [.. Map.Encryption.SecretOwners.Except(_saved.Map?.Encryption.SecretOwners ?? []).Select(static owner => owner.Key)];
 
     private bool HasDiskKeys => Map.Encryption.EncryptedOsds.Count > 0;
 
@@ -103,8 +101,7 @@ public sealed class MonitorRecoveryPlan
 
         // The saved disk keys may be outdated, and the lost monitors may have been stolen. A rotation takes care of both.
         uint keyEpoch = HasDiskKeys ? Math.Max(map.Epoch.Value, _saved.Epoch.Value) + 1 : map.Encryption.KeyEpoch;
-        OsdMap next = (map.WithEncryption(e => e.KeyEpoch = keyEpoch)
-            .WithEncryption(e => Array.ForEach(ClientsWithLostSecrets, client => e.SecretOwners.Remove(client))) with
+        OsdMap next = (map.WithEncryption(e => e.KeyEpoch = keyEpoch) with
         {
             Monitors = MonitorMap.Create([monitor], map.Monitors.Version + MaxMembershipChanges),
             NewestSnapshot = CanHaveSnapshots(map) ? map.NewestSnapshot + MaxUnknownSnapshots : 0,
@@ -118,7 +115,7 @@ public sealed class MonitorRecoveryPlan
             Osds = Enumerable.Range(0, map.Osds.Length)
                 .Where(i => map.Osds[i] is not null)
                 .ToImmutableSortedDictionary(static i => new OsdId(i), i => BuildOsdRecord(new OsdId(i), map.Osds[i]!, clock)),
-            Secrets = SecretStore.Create(ValidSecrets.Concat((HasDiskKeys ? recoveryKeys ?? [] : []).Select(
+            Secrets = SecretStore.Create(_saved.Secrets.All.Where(IsStillOwned).Concat((HasDiskKeys ? recoveryKeys ?? [] : []).Select(
                 (key, i) => new Secret { Owner = SecretStore.Monitors, Name = $"{next.Epoch}/{i}", Value = key }))),
             Volumes = (IsDivergent ? Volumes.VolumeCatalog.Empty : _saved.Volumes).Unload(map),
             Operations = _saved.Map?.Version == map.Version ? _saved.Operations : CancelOperations(map),
@@ -151,6 +148,11 @@ public sealed class MonitorRecoveryPlan
     private static long GetEarliestExpiry(OsdMap map) =>
         map.Blocklist.Values.Concat(map.Namespaces.Select(static n => n.Value.Removal?.PurgeAtMs ?? long.MaxValue))
             .DefaultIfEmpty(long.MaxValue).Min();
+
+    /// <summary>The owner's name may have been given to another client since the state was saved.</summary>
+    private bool IsStillOwned(Secret secret) => secret.Owner == SecretStore.Monitors ? HasDiskKeys
+        : SecretHandler.HasOwner(Map, secret) && Map.Encryption.SecretOwners.GetValueOrDefault(secret.Owner)
+            == _saved.Map!.Encryption.SecretOwners.GetValueOrDefault(secret.Owner);
 
     private static bool IsConsistentWith(MonitorState saved, MapVersion map) =>
         saved.Digests.Find(map.Epoch) is var digest && (digest == 0 || digest == map.Digest);

@@ -21,10 +21,6 @@ public static partial class SecretHandler
     /// <summary>A backup seals every secret, at about 10,000 per second.</summary>
     private const int MaxOfAllClients = 30_000;
 
-    /// <summary>Whether a secret from an earlier state still belongs to the entity that has its owner's name.</summary>
-    public static bool HasSameOwner(OsdMap map, OsdMap earlier, Secret secret) => HasOwner(map, secret)
-        && map.Encryption.SecretOwners.GetValueOrDefault(secret.Owner) == earlier.Encryption.SecretOwners.GetValueOrDefault(secret.Owner);
-
     /// <summary>Whether the secret's owner exists, and in the case of an OSD, whether the secret is a key for its present disk.</summary>
     public static bool HasOwner(OsdMap map, Secret secret) => KeyRevocationHandler.ParseOsdEntity(secret.Owner) is { } osd
         ? map.GetOsd(osd) is { Destroyed: false } state && DiskKeyName.Parse(secret.Name)?.Osd == state.Uuid
@@ -73,11 +69,6 @@ public static partial class SecretHandler
         }
 
         draft.Secrets = draft.Secrets.Without(secret.Owner, secret.Name);
-        if (draft.Secrets.Of(secret.Owner).IsEmpty)
-        {
-            draft.Map = draft.Map.WithEncryption(e => e.SecretOwners.Remove(secret.Owner));
-        }
-
         ForgetRecoveryKeysIfUnneeded(draft);
         return ChangeResult.Ok($"removed the secret '{secret.Name}'");
     }

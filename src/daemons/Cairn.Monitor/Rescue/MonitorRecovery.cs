@@ -97,7 +97,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         if (plan.ClientsWithLostSecrets is [var first, .. var others])
         {
             ReportLostSecrets(
-                ErrorCode.ConfirmationRequired, $"the secrets of {first} and {others.Length} other client(s) cannot be recovered this way",
+                ErrorCode.ConfirmationRequired, $"this recovers no secrets of {first} and {others.Length} other client(s)",
                 "use 'cairn-mon restore' with a backup that has them");
         }
     }
