@@ -44,7 +44,11 @@ public sealed class BootstrapOsdTests : IDisposable
             "bin/install",
             "for a; do shift; case $a in -o | -g | cairn) ;; *) set -- \"$@\" \"$a\" ;; esac; done; exec /usr/bin/install \"$@\"");
         WriteStub("bin/systemctl", "echo \"systemctl $*\" >>\"$LOG\"");
-        WriteStub("bin/cairn", "shift 2; echo \"cairn $*\" >>\"$LOG\"; [ \"$1 $2\" != 'osd new' ] || echo \"7 $3\"");
+        _host.Write("encryption.json", "{}");
+        WriteStub(
+            "bin/cairn",
+            $"shift 2; [ \"$1 $2\" != 'encryption status' ] || exec cat '{GetPath("encryption.json")}'; "
+            + "echo \"cairn $*\" >>\"$LOG\"; [ \"$1 $2\" != 'osd new' ] || echo \"7 $3\"");
         WriteStub("bin/cairn-osd", "");
         WriteStub("bin/findmnt", "echo /srv");
         WriteStub("bin/systemd-escape", "echo srv.mount");
@@ -82,6 +86,15 @@ public sealed class BootstrapOsdTests : IDisposable
         // If the disk is mounted late, the mount starts its OSD.
         FileInfo wanted = new(GetPath("etc/systemd/system/srv.mount.wants/cairn-osd@7.service"));
         Assert.Equal(GetPath("usr/lib/systemd/system/cairn-osd@.service"), wanted.LinkTarget);
+    }
+
+    [Fact]
+    public void If_encryption_is_the_default_a_plain_OSD_must_be_requested_explicitly()
+    {
+        _host.Write("encryption.json", """{"encrypt_new_osds":true}""");
+        Assert.Contains("needs a block device", Run("--data", _data).Error, StringComparison.Ordinal);
+        Assert.Equal("", ReadLog());
+        Assert.Equal((0, ""), Run("--data", _data, "--no-encrypt"));
     }
 
     [Fact]

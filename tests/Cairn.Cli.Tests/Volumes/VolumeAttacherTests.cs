@@ -36,6 +36,9 @@ public sealed class VolumeAttacherTests
         public override Task<AttachedVolume> Attach(AttachRequest request, ServerCallContext context) =>
             Task.FromResult(new AttachedVolume { Volume = request.Volume, ReadOnly = request.ReadOnly });
 
+        public override Task<ListAttachedReply> ListAttached(ListAttachedRequest request, ServerCallContext context) =>
+            Task.FromResult(new ListAttachedReply());
+
         public override Task<DetachReply> Detach(DetachRequest request, ServerCallContext context) => throw new RpcException(
             new Grpc.Core.Status(StatusCode.FailedPrecondition, $"{request.Volume} is mounted"), ErrorCode.VolumeMounted.ToTrailers());
     }

@@ -72,6 +72,9 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
     /// <summary>Decides how a request is handled. Called in order of arrival.</summary>
     public Func<OsdOp, FakeOsdAction> ChooseAction { get; set; } = static _ => FakeOsdAction.Reply;
 
+    /// <summary>Whether to reply from another thread. The event loop defers its sends, so a blocked request would hold them up.</summary>
+    public bool RepliesImmediately { get; set; }
+
     /// <summary>The key generation of the client that sent the latest request.</summary>
     public uint ClientGeneration { get; private set; }
 
@@ -90,6 +93,18 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
     }
 
     public void OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
+    {
+        if (RepliesImmediately)
+        {
+            Task.Run(() => Handle(connection, frame, payload)).Wait();
+        }
+        else
+        {
+            Handle(connection, frame, payload);
+        }
+    }
+
+    private void Handle(DataConnection connection, Frame frame, PooledBuffer payload)
     {
         OsdOp op = ((OsdOpFrame)frame).Op;
         OsdMap map = Map!;

@@ -484,6 +484,7 @@ public class OsdObjecterTests
         await using FakeCluster cluster = new(1, mode: DataPlaneMode.Secure);
         await cluster.Pool.WriteFullAsync("o", new byte[] { 1 }).WaitAsync(WaitTimeout); // Establish the connection.
         using ManualResetEventSlim sentAgain = new(), proceed = new();
+        cluster.Osds[0].RepliesImmediately = true;
         cluster.Osds[0].ChooseAction = op =>
         {
             (op.Object!.Name == "gate" ? proceed : sentAgain).Wait();
