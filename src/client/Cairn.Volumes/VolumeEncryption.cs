@@ -46,7 +46,8 @@ public static class VolumeEncryption
         {
             return await HasLuksHeaderAsync(volume, cancellationToken).NoContext() ? false : throw new VolumeException(
                 ErrorCode.NotEmpty,
-                $"volume {info} contains data but no LUKS header, so it was not encrypted; copy the data to a new volume");
+                $"volume {info} contains data but no LUKS header, and was not changed. To encrypt plain data, copy it to a new volume; "
+                + "if the header is damaged, restore a snapshot, or attach the volume without a key and run 'cryptsetup repair'");
         }
 
         // A write within one object is atomic, so the volume is either still empty or complete.
