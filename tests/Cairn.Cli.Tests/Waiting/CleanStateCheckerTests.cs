@@ -42,6 +42,15 @@ public sealed class CleanStateCheckerTests
             "only 2 of 3 OSDs", CleanStateChecker.GetUncleanReason(map, CreateReports(map, "active+clean"))!, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void A_PG_that_will_migrate_after_a_split_is_not_clean()
+    {
+        OsdMap map = Map(down: null);
+        map = map with { Pools = map.Pools.SetItem(1, map.Pools[1] with { PgpNum = 6 }) };
+        Assert.StartsWith(
+            "2 of 8 PGs", CleanStateChecker.GetUncleanReason(map, CreateReports(map, "active+clean")), StringComparison.Ordinal);
+    }
+
     private static OsdMap Map(int? down)
     {
         CrushMap crush = CrushMap.CreateDefault();

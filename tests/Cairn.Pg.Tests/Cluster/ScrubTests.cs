@@ -253,6 +253,26 @@ public sealed class ScrubTests
         Assert.InRange(cluster.Primary.LastStats.LastScrubUnixMs, requestedAt, cluster.Now.UnixMs);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_repeated_request_causes_exactly_one_scrub(bool isFirstLost)
+    {
+        TestCluster cluster = CreateClusterWithObjects(3, copies: 3);
+        cluster.RunFor(1000);
+        ScrubCommand repeated = new(Deep: true, Repair: false, cluster.Now.UnixMs);
+        HashSet<ulong> scrubs = [];
+        cluster.MessageFilter = (_, _, message) => message is not ScrubRequest request || scrubs.Add(request.Sequence) || true;
+
+        cluster.Primary.Handle(cluster.Pg, isFirstLost ? repeated : repeated with { FirstRequestedUnixMs = 0 });
+        cluster.Primary.Handle(cluster.Pg, repeated);
+        cluster.RunFor(3000);
+        cluster.Primary.Handle(cluster.Pg, repeated);
+        cluster.RunFor(3000);
+
+        Assert.Single(scrubs);
+    }
+
     [Fact]
     public void A_requested_scrub_that_is_interrupted_runs_in_the_next_interval()
     {

@@ -41,6 +41,7 @@ internal static class CleanStateChecker
             : !stat.States.HasFlag(PgStates.Active | PgStates.Clean) ? stat.State
             : !expected.Up.Select(o => o.Value).SequenceEqual(stat.Acting)
                 ? "last reported an acting set that differs from its current up set"
+            : pg.Seed >= pool.PgpNum && !pool.Flags.HasFlag(PoolFlags.NoPgChange) ? "has split from its parent, and will migrate"
             : null;
     }
 }

@@ -27,15 +27,18 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
     public IEnumerable<PgStat> WaitingStats => _stats.Where(s => Waiting.Contains(new PgId(s.Pool, s.Seed)));
 
     /// <summary>
-    /// Requests a scrub of each PG that has no pending request. An OSD remembers a request until it restarts, regardless of what happens to
-    /// the PG.
+    /// Requests a scrub of each PG that is waiting for one. Requests are repeated, because they are lost when the primary changes, even
+    /// briefly. A PG ignores duplicates.
     /// </summary>
-    /// <param name="recheckInterval">The time after which to check whether the OSD that received the request is still the primary.</param>
+    /// <param name="recheckInterval">The time after which a request is repeated.</param>
     public async Task RequestScrubAsync(OsdAdminClients admins, TimeSpan recheckInterval, CancellationToken cancellationToken)
     {
+        // An older OSD would scrub again after a repeated request.
+        HashSet<PgId> scrubbing = [.. _stats.Where(static s => s.States.HasFlag(PgStates.Scrubbing))
+            .Select(static s => new PgId(s.Pool, s.Seed))];
         PgId[] due =
             [.. Waiting.Where(pg => !_requested.TryGetValue(pg, out PendingScrub pendingScrub)
-                || monitors.Time.GetElapsedTime(pendingScrub.CheckedAt) >= recheckInterval)];
+                || (monitors.Time.GetElapsedTime(pendingScrub.CheckedAt) >= recheckInterval && !scrubbing.Contains(pg)))];
         if (due.Length == 0)
         {
             return;
@@ -68,28 +71,22 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
 
     private async Task RequestScrubAsync(OsdAdminClients admins, OsdMap map, PgId pg, CancellationToken cancellationToken)
     {
-        OsdId primary = map.MapPg(pg).ActingPrimary;
-        Epoch upFrom = map.GetOsd(primary)?.UpFrom ?? Epoch.None;
+        long first;
         lock (_requested)
         {
-            if (_requested.TryGetValue(pg, out PendingScrub given) && (given.Primary, given.UpFrom) == (primary, upFrom))
-            {
-                _requested[pg] = given with { CheckedAt = monitors.Time.GetTimestamp() };
-                return;
-            }
+            first = _requested.GetValueOrDefault(pg).RequestedUnixMs;
         }
 
         try
         {
-            ScrubPgReply reply = await admins.GetClient(map, primary).ScrubPgAsync(
-                new ScrubPgRequest { Pool = pg.Pool, Seed = pg.Seed, Deep = deep, Repair = repair },
+            ScrubPgReply reply = await admins.GetClient(map, map.MapPg(pg).ActingPrimary).ScrubPgAsync(
+                new ScrubPgRequest { Pool = pg.Pool, Seed = pg.Seed, Deep = deep, Repair = repair, FirstRequestedUnixMs = first },
                 deadline: admins.Deadline,
                 cancellationToken: cancellationToken);
             lock (_requested)
             {
                 // Keep the time of the first request: a scrub that it started may finish at any moment.
-                long since = _requested.TryGetValue(pg, out PendingScrub earlier) ? earlier.RequestedUnixMs : reply.RequestedUnixMs;
-                _requested[pg] = new PendingScrub(since, primary, upFrom, monitors.Time.GetTimestamp());
+                _requested[pg] = new PendingScrub(first > 0 ? first : reply.RequestedUnixMs, monitors.Time.GetTimestamp());
             }
         }
         catch (RpcException e)
@@ -109,6 +106,5 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         }
     }
 
-    /// <param name="UpFrom">The epoch in which the primary that received the request came up. A restart discards the request.</param>
-    private readonly record struct PendingScrub(long RequestedUnixMs, OsdId Primary, Epoch UpFrom, long CheckedAt);
+    private readonly record struct PendingScrub(long RequestedUnixMs, long CheckedAt);
 }

@@ -18,6 +18,7 @@ public enum PgStates
     BackfillTooFull = 1 << 10,
     RecoveryTooFull = 1 << 11,
     Unknown = 1 << 12,
+    Scrubbing = 1 << 13,
 }
 
 /// <summary>The only place that interprets the names which OSDs report, such as <c>active+undersized+degraded</c>.</summary>
@@ -34,6 +35,7 @@ public static class PgStateNames
         "incomplete" => PgStates.Incomplete,
         "degraded" => PgStates.Degraded,
         "undersized" => PgStates.Undersized,
+        "scrubbing" => PgStates.Scrubbing,
         "stale" => PgStates.Stale,
         "inconsistent" => PgStates.Inconsistent,
         "recovery_unfound" or "backfill_unfound" => PgStates.RecoveryUnfound,

@@ -68,7 +68,8 @@ public sealed record BackoffRequested : PgInput;
 public abstract record AdminCommand : PgInput;
 
 /// <param name="Repair">Whether to rewrite inconsistent replicas from the authoritative one. Implies a deep scrub.</param>
-public sealed record ScrubCommand(bool Deep, bool Repair) : AdminCommand;
+/// <param name="FirstRequestedUnixMs">If the command is repeated in case it was lost, the time of the original. Otherwise 0.</param>
+public sealed record ScrubCommand(bool Deep, bool Repair, long FirstRequestedUnixMs = 0) : AdminCommand;
 
 /// <summary>
 /// Marks unfound objects as lost. Each is deleted, or reverted to an older version if one exists. Only an administrator can request this.

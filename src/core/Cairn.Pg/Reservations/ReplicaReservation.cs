@@ -60,7 +60,7 @@ internal sealed class ReplicaReservation(PgContext pg)
     {
         if (_isRequested)
         {
-            _isRequested = _isHeld = false;
+            EndInterval(); // The revocation may be of an earlier grant. The reserver then still has the present request.
             pg.Send(pg.Interval.Primary, new ReserveRelease { Pg = pg.Id, Epoch = pg.Map.Epoch });
         }
     }

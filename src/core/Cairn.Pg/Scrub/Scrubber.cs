@@ -162,12 +162,16 @@ internal sealed class Scrubber(
 
     public void OnCommand(AdminCommand command)
     {
-        if (command is ScrubCommand scrub)
+        if (command is ScrubCommand scrub && !IsDuplicate(scrub))
         {
             _requested = scrub with { Deep = scrub.Deep || scrub.Repair };
             StartIfDue();
         }
     }
+
+    private bool IsDuplicate(ScrubCommand scrub) => scrub.FirstRequestedUnixMs > 0
+        && ((_requested is { } pending && (pending.Deep || !scrub.Deep) && (pending.Repair || !scrub.Repair))
+            || (scrub.Deep ? pg.History.LastDeepScrubUnixMs : pg.History.LastScrubUnixMs) >= scrub.FirstRequestedUnixMs);
 
     public void OnTick()
     {

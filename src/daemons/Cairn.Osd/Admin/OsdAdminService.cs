@@ -55,7 +55,9 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.Operator);
         long requestedAt = daemon.Clock.Now.UnixMs;
-        await PostCommandAsync(new PgId(request.Pool, request.Seed), new ScrubCommand(request.Deep || request.Repair, request.Repair));
+        await PostCommandAsync(
+            new PgId(request.Pool, request.Seed),
+            new ScrubCommand(request.Deep || request.Repair, request.Repair, request.FirstRequestedUnixMs));
         return new ScrubPgReply { RequestedUnixMs = requestedAt };
     }
 
