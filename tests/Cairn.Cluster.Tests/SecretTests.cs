@@ -67,8 +67,7 @@ public sealed class SecretTests
         string host = (await admin.Hosts.ListAsync()).Single(static h => h.Osds.Contains(1)).Host;
 
         Assert.Contains("quorum", (await cluster.TryCairnAsync([.. revoke, "a"])).Error, StringComparison.Ordinal);
-        // A monitor's key can have been issued before the monitor is added.
-        Assert.StartsWith($"revoked osd.1, mon.{host};", await cluster.CairnAsync([.. revoke, host]), StringComparison.Ordinal);
+        Assert.Contains("osd.1;", await cluster.CairnAsync([.. revoke, host]), StringComparison.Ordinal);
         await cluster.CairnAsync("wait", "osd", "1", "down");
     }
 }

@@ -157,7 +157,8 @@ public sealed class ReplayTests
             };
             world.Command(random.Next(10) switch
             {
-                0 => new() { EncryptionSet = new() { RecoveryKey = value, Replace = osd == 0 } },
+                0 when i > 180 => new() { HostRevoke = new() { Host = $"host{osd}", Confirm = true } },
+                0 => new() { EncryptionSet = new() { RecoveryKey = value, ReplacedKey = ByteString.CopyFrom((byte)osd) } },
                 1 => new() { EncryptionSet = new() { ConfirmedRecoveryKey = value } },
                 2 => new() { EncryptionSet = osd < 2 ? new() { EncryptNewOsds = osd == 0 } : new() { Rotate = true } },
                 3 => new() { EncryptionSet = new() { Mode = (Maps.Wire.ConnectionMode)osd } },

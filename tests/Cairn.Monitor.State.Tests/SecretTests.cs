@@ -91,7 +91,8 @@ public sealed class SecretTests
     {
         PutKey(0);
         ResultAssert.Is(ErrorCode.AlreadyExists, Set(new() { RecoveryKey = ByteString.CopyFromUtf8("next") }), "--replace");
-        Set(new() { RecoveryKey = ByteString.CopyFromUtf8("next"), Replace = true });
+        Set(new() { RecoveryKey = ByteString.CopyFromUtf8("next"), ReplacedKey = RecoveryKey });
+        ResultAssert.Is(ErrorCode.AlreadyExists, Set(new() { RecoveryKey = ByteString.CopyFromUtf8("rival"), ReplacedKey = RecoveryKey }));
 
         ResultAssert.Is(ErrorCode.WrongKey, Set(new() { ConfirmedRecoveryKey = RecoveryKey }));
         Assert.Equal(["OSD_KEY_ROTATION_PENDING", "RECOVERY_KEY_UNCONFIRMED"], GetChecks());
@@ -159,6 +160,34 @@ public sealed class SecretTests
         Assert.Equal(restored, _world.State.Secrets.All.Count());
     }
 
+    [Theory]
+    [InlineData("old", true)]
+    [InlineData("new", true)]
+    [InlineData(null, false)]
+    public void A_restore_names_the_clients_that_stored_a_secret_after_the_backup(string? name, bool isLost)
+    {
+        _world.Command(new() { SecretPut = Create("client.admin", "old", "value") });
+        MonitorState backup = _world.State;
+        _world.Command(name is null ? new() { OsdOut = new() { Osds = { 0 } } } : new() { SecretPut = Create("client.admin", name, "v") });
+
+        Assert.Equal(
+            isLost ? ["client.admin"] : [],
+            MonitorRecoveryPlan.Create(backup, new RecoveredMaps("osd.2", [_world.Map]), [])!.ClientsWithLostSecrets);
+    }
+
+    [Fact]
+    public void Revoking_a_host_whose_client_was_removed_revokes_its_monitor_key()
+    {
+        HostRevoke revoke = new() { Host = "stolen", Confirm = true };
+        ResultAssert.Is(ErrorCode.HostNotFound, _world.Command(new() { HostRevoke = revoke }));
+        _world.Command(new() { AuthAdd = new() { Entity = "client.stolen", Caps = new() { Mon = "allow r" } } });
+        _world.Command(new() { AuthRemove = new() { Entity = "client.stolen", Confirm = true } });
+
+        _world.Command(new() { HostRevoke = revoke });
+
+        Assert.True(_world.Map.Revocations.IsRevoked("mon.stolen", 0, 0));
+    }
+
     [Fact]
     public void Removing_a_client_that_has_secrets_needs_confirmation()
     {
@@ -170,7 +199,7 @@ public sealed class SecretTests
 
     [Fact]
     public void Replacing_the_recovery_key_with_itself_is_an_error() =>
-        ResultAssert.Is(ErrorCode.AlreadyExists, Set(new() { RecoveryKey = RecoveryKey, Replace = true }), "not replaced");
+        ResultAssert.Is(ErrorCode.AlreadyExists, Set(new() { RecoveryKey = RecoveryKey, ReplacedKey = RecoveryKey }), "not replaced");
 
     [Fact]
     public void An_older_OSD_and_encryption_settings_exclude_each_other()

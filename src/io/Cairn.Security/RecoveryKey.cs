@@ -42,6 +42,9 @@ public sealed class RecoveryKey : IDisposable
     /// <returns>A key that can only seal, or null if the bytes are not the public half of a recovery key.</returns>
     public static RecoveryKey? FromPublicKey(ByteString key) => TryImport(rsa => rsa.ImportSubjectPublicKeyInfo(key.Span, out _));
 
+    /// <summary>Identifies a key by the start of the SHA-256 of its public half.</summary>
+    public static string GetFingerprint(ByteString publicKey) => Convert.ToHexStringLower(SHA256.HashData(publicKey.Span), 0, 8);
+
     public string ToPem() => _rsa.ExportPkcs8PrivateKeyPem() + "\n";
 
     public ByteString Seal(Secret secret) => ByteString.CopyFrom(_rsa.Encrypt(secret.ToByteArray(), RSAEncryptionPadding.OaepSHA256));

@@ -234,7 +234,7 @@ public sealed class AuthAdmin
                 .. map.GetOsdIds().Select(o => $"{o}")];
         if (!known.Contains($"{entity}"))
         {
-            _monitors.Notify($"{entity} does not exist in this cluster; run 'cairn auth ls' to list the clients");
+            _monitors.Notify($"{entity} is not a client or a daemon of this cluster at present; check the name with 'cairn auth ls'");
         }
     }
 }

@@ -4,6 +4,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Wire;
 using Cairn.Security;
+using Google.Protobuf;
 
 namespace Cairn.Admin.Encryption;
 
@@ -19,6 +20,7 @@ public sealed class EncryptionAdmin
         map => new EncryptionStatus(
             GetMode(_monitors, map),
             map.Encryption.RecoveryKey.IsEmpty ? "none" : map.Encryption.RecoveryKeyConfirmed ? "confirmed" : "unconfirmed",
+            map.Encryption.RecoveryKey.IsEmpty ? null : RecoveryKey.GetFingerprint(map.Encryption.RecoveryKey),
             map.Encryption.EncryptNewOsds,
             [.. map.Encryption.EncryptedOsds],
             [.. map.GetOsdIds().Where(o => !map.GetOsd(o)!.Destroyed).Select(static o => o.Value).Except(map.Encryption.EncryptedOsds)]),
@@ -61,6 +63,8 @@ public sealed class EncryptionAdmin
                 : new AdminException(ErrorCode.InvalidArgument, $"{path} is not a regular file, so the key could not be stored durably");
         }
 
+        ByteString replaced = replace ? (await _monitors.GetMapAsync(cancellationToken)).Encryption.RecoveryKey : ByteString.Empty;
+
         // The key is on disk before anything is sealed for it, and stays there unless the monitors have certainly refused it.
         bool isNew = path != "-" && existing is null;
         using RecoveryKey key = isNew ? RecoveryKey.Generate() : RecoveryKey.Read(path);
@@ -69,7 +73,7 @@ public sealed class EncryptionAdmin
             PemFile.Write(path, FileMode.CreateNew, key.ToPem(), isSecret: true);
         }
 
-        EncryptionSet set = new() { RecoveryKey = key.PublicKey, Replace = replace };
+        EncryptionSet set = new() { RecoveryKey = key.PublicKey, ReplacedKey = replaced };
         CommandResult result = await _monitors.SubmitAsync(new() { EncryptionSet = set }, cancellationToken);
         if (result.Status != CommandStatus.Ok && isNew)
         {
@@ -103,8 +107,10 @@ public sealed class EncryptionAdmin
 /// <summary>A cluster's encryption settings.</summary>
 /// <param name="Mode">The mode of data connections, "crc" or "secure". Until one has been set, it is this host's <c>ms_mode</c>.</param>
 /// <param name="RecoveryKey">"none", "unconfirmed" or "confirmed".</param>
+/// <param name="RecoveryKeyFingerprint">The first 16 hex digits of the SHA-256 of the public key in DER, or null if there is none.</param>
 /// <param name="EncryptNewOsds">Whether new OSDs are encrypted by default.</param>
 /// <param name="EncryptedOsds">The IDs of the encrypted OSDs.</param>
 /// <param name="UnencryptedOsds">The IDs of the other OSDs.</param>
 public sealed record EncryptionStatus(
-    string Mode, string RecoveryKey, bool EncryptNewOsds, IReadOnlyList<int> EncryptedOsds, IReadOnlyList<int> UnencryptedOsds);
+    string Mode, string RecoveryKey, string? RecoveryKeyFingerprint, bool EncryptNewOsds, IReadOnlyList<int> EncryptedOsds,
+    IReadOnlyList<int> UnencryptedOsds);

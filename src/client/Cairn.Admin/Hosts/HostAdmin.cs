@@ -37,9 +37,9 @@ public sealed class HostAdmin
     /// Locks out a stolen host by revoking the certificates of its OSDs, its client and its monitor, even if they are running. Its
     /// encrypted disks can then no longer be unlocked. <see cref="AddAsync"/> readmits it.
     /// </summary>
-    /// <returns>The entities whose certificates were revoked. Keys of other clients that the host may have had are not known.</returns>
-    public Task<IReadOnlyList<string>> RevokeAsync(string host, bool confirm, CancellationToken cancellationToken = default) =>
-        HostEnrollment.RevokeAsync(_monitors, host, confirm, cancellationToken);
+    /// <remarks>The keys of other clients that the host may have had are not known, and stay valid.</remarks>
+    public Task<CommandOutcome> RevokeAsync(string host, bool confirm, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(new() { HostRevoke = new() { Host = host, Confirm = confirm } }, cancellationToken);
 
     /// <summary>Lists the hosts by name.</summary>
     public async Task<IReadOnlyList<HostInfo>> ListAsync(CancellationToken cancellationToken = default)

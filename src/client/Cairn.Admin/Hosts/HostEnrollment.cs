@@ -93,52 +93,6 @@ internal static class HostEnrollment
         return daemons;
     }
 
-    public static async Task<IReadOnlyList<string>> RevokeAsync(
-        MonitorConnection monitors, string host, bool confirm, CancellationToken cancellationToken)
-    {
-        string monitor = host.Replace('.', '-');
-
-        // The host may also have the keys of OSDs that have never booted and so have no location, and of a monitor that was never added.
-        string[] List(OsdMap map, bool withPending) =>
-        [
-            .. map.Auth.Keys.Where(client => client == $"client.{host}" && host != "admin"),
-            .. map.GetOsdIds().Where(o => map.GetHostName(o.Value) is { } name ? name == host : withPending).Select(static o => $"{o}"),
-            .. map.Monitors.FindMember(monitor) is not null || (withPending && host.Length <= MaxNameLength)
-                ? [$"mon.{monitor}"] : (string[])[],
-        ];
-        OsdMap current = await monitors.GetMapAsync(cancellationToken);
-        if (List(current, withPending: false) is [])
-        {
-            throw new AdminException(ErrorCode.HostNotFound, $"host '{host}' does not exist; see 'cairn host ls'");
-        }
-
-        MonitorStatus[] voters =
-            [.. QuorumStatus.From(await monitors.GetMonStatAsync(cancellationToken)).Monitors.Where(static m => !m.Joining)];
-        if (voters.Count(m => m.InQuorum && m.Name != monitor) <= voters.Length / 2 && voters.Any(m => m.Name == monitor))
-        {
-            throw new AdminException(
-                ErrorCode.InvalidArgument,
-                $"the quorum needs mon.{monitor}; first start or add other monitors, or run 'cairn mon rm {monitor}'");
-        }
-
-        if (!confirm)
-        {
-            throw new AdminException(
-                ErrorCode.ConfirmationRequired,
-                $"this would disconnect {string.Join(", ", List(current, withPending: true))}; pass --yes-i-really-mean-it to confirm");
-        }
-
-        // The client comes first, and the list is read again, because it can create OSDs until it has been revoked.
-        List<string> revoked = [];
-        while (List(await monitors.GetMapAsync(cancellationToken), withPending: true).Except(revoked).FirstOrDefault() is { } entity)
-        {
-            await monitors.ApplyAsync(new() { AuthRevoke = new() { Entity = entity, Confirm = true } }, cancellationToken);
-            revoked.Add(entity);
-        }
-
-        return revoked;
-    }
-
     /// <summary>In clusters from earlier releases, monitors are not named after their hosts.</summary>
     private static void ThrowIfMonitorHasOtherName(OsdMap map, string host)
     {

@@ -14,7 +14,8 @@ internal static class EncryptionCommands
         "encryption", "Manage the encryption of network traffic and of OSDs, and the recovery key.",
         Define("status", "Show the encryption settings.", cli => cli.ShowAsync(cli.Admin.Encryption.GetStatusAsync(cli.Token), static s =>
         [
-            $"connection mode:  {s.Mode}", $"recovery key:     {s.RecoveryKey}",
+            $"connection mode:  {s.Mode}",
+            $"recovery key:     {s.RecoveryKey}{(s.RecoveryKeyFingerprint is { } id ? $" (fingerprint {id})" : "")}",
             $"new OSDs:         {(s.EncryptNewOsds ? "encrypted" : "not encrypted")}",
             $"encrypted OSDs:   {s.EncryptedOsds.Count} of {s.EncryptedOsds.Count + s.UnencryptedOsds.Count}",
         ])),

@@ -37,8 +37,7 @@ internal static class HostCommands
         Define(
             "revoke", "Lock out a stolen host: revoke the certificates of its client, its OSDs and its monitor.",
             Host, Confirm("Confirm that the host's daemons are disconnected immediately."),
-            (cli, host, confirm) => cli.ShowAsync(cli.Admin.Hosts.RevokeAsync(host, confirm, cli.Token), static entities =>
-                [$"revoked {string.Join(", ", entities)}; if the host had other keys, such as that of client.admin, revoke those too"])),
+            (cli, host, confirm) => cli.ShowAsync(cli.Admin.Hosts.RevokeAsync(host, confirm, cli.Token))),
         Define("ls", "List hosts.", cli => cli.ShowAsync(
             cli.Admin.Hosts.ListAsync(cli.Token),
             static hosts => TextTable.Format("HOST|>UP|>IN|>SIZE|>USED|STATE|OSDS", hosts, static h =>

@@ -54,6 +54,7 @@ internal static class CommandDispatcher
         Command.ActionOneofCase.AuthAdd => AuthHandler.Add(draft, command.AuthAdd),
         Command.ActionOneofCase.AuthCaps => AuthHandler.SetCaps(draft, command.AuthCaps),
         Command.ActionOneofCase.HostGrant => AuthHandler.GrantHosts(draft, command.HostGrant),
+        Command.ActionOneofCase.HostRevoke => KeyRevocationHandler.RevokeHost(draft, command.HostRevoke),
         Command.ActionOneofCase.AuthRemove => AuthHandler.Remove(draft, command.AuthRemove),
         Command.ActionOneofCase.AuthRevoke => KeyRevocationHandler.Revoke(draft, command.AuthRevoke),
         Command.ActionOneofCase.AuthRevokeOne => CertificateHandler.RevokeOne(draft, command.AuthRevokeOne),

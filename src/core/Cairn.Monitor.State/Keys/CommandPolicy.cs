@@ -61,7 +61,7 @@ public static class CommandPolicy
         Action.AuthAdd => (Access.All, Role.VolumeHostIssuer),
         Action.AuthCaps or Action.AuthRemove or Action.AuthRevoke or Action.AuthRevokeOne or Action.AuthIssue
             or Action.AuthSetTrustedCas or Action.AuthRedeemToken or Action.AuthRenew or Action.HostGrant
-            or Action.EncryptionSet => (Access.All, Role.None),
+            or Action.HostRevoke or Action.EncryptionSet => (Access.All, Role.None),
         _ => null,
     };
 

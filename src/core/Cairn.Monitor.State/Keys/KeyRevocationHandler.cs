@@ -22,6 +22,41 @@ internal static partial class KeyRevocationHandler
         ?? ChangeResult.Ok(
             $"revoked all certificates for {command.Entity}") with { Generation = RevokeCertificates(draft, command.Entity) };
 
+    public static ChangeResult RevokeHost(Draft draft, HostRevoke command)
+    {
+        if (draft.FeatureLevel < FeatureGates.Encryption || CheckFeatureSupport(draft) is not null)
+        {
+            return ChangeResult.Invalid(
+                ErrorCode.UpgradeRequired, "some daemons run an older release; revoke each of the host's keys with 'cairn auth revoke'");
+        }
+
+        OsdMap map = draft.Map;
+        string[] names = [.. new[] { $"client.{command.Host}", $"mon.{command.Host.Replace('.', '-')}" }
+            .Where(static name => EntityNamePattern().IsMatch(name) && name != ClientCaps.Administrator)];
+        ILookup<string?, string> osds = Enumerable.Range(0, map.Osds.Length).Where(id => map.Osds[id] is not null)
+            .ToLookup(id => map.Crush.Tree.GetLocation(id) is [var parent, ..] ? parent.Name : null, static id => $"osd.{id}");
+        bool IsKnown(string name) => map.Auth.ContainsKey(name) || map.Revocations.Generations.ContainsKey(name)
+            || !draft.Certificates.Of(name).IsEmpty || map.Revocations.JoinTokens.Any(token => token.Entity == name)
+            || map.Monitors.Members.Any(m => $"mon.{m.Name}" == name);
+        if (!osds.Contains(command.Host) && !names.Any(IsKnown))
+        {
+            return ChangeResult.NotFound(ErrorCode.HostNotFound, "the host does not exist; see 'cairn host ls'");
+        }
+
+        // The host may have a key that the monitors have no record of, and the keys of OSDs that have not booted and so have no location.
+        string[] entities = [.. names, .. osds[command.Host], .. osds[null]];
+        if (!command.Confirm)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"this would lock out {string.Join(", ", entities)}; pass --yes-i-really-mean-it to confirm");
+        }
+
+        Array.ForEach(entities, entity => RevokeCertificates(draft, entity));
+        return ChangeResult.Ok(
+            $"revoked {string.Join(", ", entities)}; if the host had other keys, such as that of client.admin, revoke those too");
+    }
+
     /// <summary>Revokes the certificates of an entity that leaves the cluster, and destroys its secrets.</summary>
     /// <returns>A note to append to the command's message; usually empty.</returns>
     public static string RevokeOnRemoval(Draft draft, string entity)

@@ -140,11 +140,13 @@ public static partial class CommandFormatter
 
     private static string FormatEncryption(Command command) => command switch
     {
+        { HostRevoke: { } revoke } => $"host revoke {revoke.Host}{FormatConfirmFlag(revoke.Confirm)}",
         { SecretPut.Name: var name } => $"secret put {name}",
         { SecretRemove.Name: var name } => $"secret rm {name}",
         { EncryptionSet: { HasMode: true } set } => $"encryption set-mode {Secrets.EncryptionHandler.FormatMode(set.Mode)}",
         { EncryptionSet: { HasEncryptNewOsds: true } set } => $"encryption set-default {(set.EncryptNewOsds ? "on" : "off")}",
-        { EncryptionSet: { HasRecoveryKey: true } set } => $"encryption recovery-key create{(set.Replace ? " --replace" : "")}",
+        { EncryptionSet: { HasRecoveryKey: true } set } =>
+            $"encryption recovery-key create{(set.ReplacedKey.IsEmpty ? "" : " --replace")}",
         { EncryptionSet.HasConfirmedRecoveryKey: true } => "encryption recovery-key confirm",
         { EncryptionSet: not null } => "encryption rotate",
         _ => $"{command.ActionCase}",

@@ -55,9 +55,9 @@ public sealed class MonitorRecoveryPlan
     /// <summary>The map to continue from.</summary>
     public OsdMap Map => _maps?.Newest ?? _saved.Map!;
 
-    /// <summary>The clients that stored their first secret after the state was saved.</summary>
+    /// <summary>The clients that stored a secret after the state was saved.</summary>
     public string[] ClientsWithLostSecrets =>
-        [.. Map.Encryption.SecretOwners.Except(_saved.Map?.Encryption.SecretOwners ?? []).Select(static owner => owner.Key)];
+        [.. Map.Encryption.SecretUpdates.Except(_saved.Map?.Encryption.SecretUpdates ?? []).Select(static owner => owner.Key)];
 
     private bool HasDiskKeys => Map.Encryption.EncryptedOsds.Count > 0;
 

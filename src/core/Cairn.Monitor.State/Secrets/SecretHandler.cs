@@ -53,9 +53,13 @@ public static partial class SecretHandler
         {
             draft.Map = draft.Map.WithEncryption(e => e.EncryptedOsds.Insert(e.EncryptedOsds.Count(other => other < id), id));
         }
-        else if (osd is null && !draft.Map.Encryption.SecretOwners.ContainsKey(secret.Owner))
+        else if (osd is null && existing?.Value != secret.Value)
         {
-            draft.Map = draft.Map.WithEncryption(e => e.SecretOwners.Add(secret.Owner, draft.NextEpoch.Value));
+            draft.Map = draft.Map.WithEncryption(e =>
+            {
+                e.SecretOwners.TryAdd(secret.Owner, draft.NextEpoch.Value);
+                e.SecretUpdates[secret.Owner] = draft.NextEpoch.Value;
+            });
         }
 
         return ChangeResult.Ok($"stored the secret '{secret.Name}'");
@@ -77,7 +81,7 @@ public static partial class SecretHandler
     internal static void RemoveAll(Draft draft, string owner)
     {
         draft.Secrets = draft.Secrets.Without(owner);
-        draft.Map = draft.Map.WithEncryption(e => e.SecretOwners.Remove(owner));
+        draft.Map = draft.Map.WithEncryption(e => e.SecretOwners.Remove(owner)).WithEncryption(e => e.SecretUpdates.Remove(owner));
         if (KeyRevocationHandler.ParseOsdEntity(owner) is { } osd)
         {
             draft.Map = draft.Map.WithEncryption(e => e.EncryptedOsds.Remove(osd.Value));

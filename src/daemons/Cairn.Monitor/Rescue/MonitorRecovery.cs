@@ -88,17 +88,20 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         if (map.Encryption.EncryptedOsds.Count is > 0 and var count
             && !sources.RecoveryKeys.Any(k => k.PublicKey == map.Encryption.RecoveryKey))
         {
-            ReportMissingKey($"without the cluster's current recovery key, {count} encrypted OSD(s) may be unable to unlock their disks");
+            ReportMissingKey(
+                $"without the cluster's current recovery key ({RecoveryKey.GetFingerprint(map.Encryption.RecoveryKey)}), "
+                + $"{count} encrypted OSD(s) may be unable to unlock their disks");
         }
     }
 
     private void RequireClientSecrets(MonitorRecoveryPlan plan)
     {
-        if (plan.ClientsWithLostSecrets is [var first, .. var others])
+        if (plan.ClientsWithLostSecrets is { Length: > 0 } clients)
         {
             ReportLostSecrets(
-                ErrorCode.ConfirmationRequired, $"this recovers no secrets of {first} and {others.Length} other client(s)",
-                "use 'cairn-mon restore' with a backup that has them");
+                ErrorCode.ConfirmationRequired,
+                $"the newest secrets of {string.Join(", ", clients.Take(10))}{(clients.Length > 10 ? " and others" : "")} are lost",
+                "use 'cairn-mon restore' with a backup that was made after they were stored");
         }
     }
 
@@ -108,7 +111,9 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         Secret?[] secrets = [.. saved.Secrets.All.Select(secret => key?.TryUnseal(secret.Value))];
         if (secrets.Count(static secret => secret is null) is > 0 and var lost)
         {
-            ReportMissingKey($"without the recovery key that was current at the time of the backup, its {lost} secret(s) are lost");
+            ReportMissingKey(
+                $"without the backup's recovery key ({RecoveryKey.GetFingerprint(saved.Map!.Encryption.RecoveryKey)}), "
+                + $"its {lost} secret(s) are lost");
         }
 
         return saved with { Secrets = SecretStore.Create(secrets.OfType<Secret>()) };

@@ -35,6 +35,14 @@ internal sealed class MembershipRpcHandler(
                 : null;
         }
 
+        if (command.HostRevoke?.Host.Replace('.', '-') is { } name && members.Local.FindMember(name) is not null)
+        {
+            await node.ConfirmLeadershipAsync(cancellationToken);
+            return (await GetReachableMonitorsAsync(cancellationToken)).Count(other => other != name) > members.Local.Members.Length / 2
+                ? null
+                : (ErrorCode.QuorumAtRisk, $"the quorum needs mon.{name}; first start or add other monitors, or run 'cairn mon rm {name}'");
+        }
+
         if (command.MonRemove is not { } remove || members.Local.FindMember(remove.Name) is null)
         {
             return null;

@@ -48,7 +48,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         await _channel.SendAsync(Banner.Encode(_mode), cancellationToken).ConfigureAwait(false);
         DataPlaneMode accepted = await ReadBannerAsync(cancellationToken).ConfigureAwait(false);
         _mode = accepted >= _mode ? accepted : throw new HandshakeException(
-            HandshakeFailure.WrongMode, "ms_mode mismatch: the peer uses crc, but this process requires secure");
+            HandshakeFailure.WrongMode, "the peer uses the crc mode, but ms_mode or the cluster requires secure");
         if (_mode == DataPlaneMode.Secure)
         {
             await StartTlsAsync(stream => stream.AuthenticateAsClientAsync(CreateClientTlsOptions(), cancellationToken)).ConfigureAwait(
