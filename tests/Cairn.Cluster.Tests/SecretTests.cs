@@ -28,6 +28,8 @@ public sealed class SecretTests
             (await cluster.TryCairnAsync("--id", "gateway", "--as", "client.owner", "secret", "get", "s3/key")).Error);
 
         await cluster.CairnAsync("mon", "backup", PathOf("backup"));
+        (await CairnExecutable.RunAsync("/usr/bin/mkfifo", [PathOf("pipe")])).EnsureSuccess();
+        ErrorAssert.Printed(ErrorCode.InvalidArgument, (await cluster.TryCairnAsync("mon", "backup", PathOf("pipe"))).Error);
         await cluster.CairnAsync("support-bundle", PathOf("bundle.tar.gz"));
         await CairnExecutable.RunAsync("/bin/gunzip", [PathOf("bundle.tar.gz")]);
         Assert.All(

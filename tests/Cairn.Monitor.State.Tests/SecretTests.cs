@@ -189,6 +189,19 @@ public sealed class SecretTests
     }
 
     [Fact]
+    public void Two_revocations_that_were_checked_at_the_same_time_do_not_break_the_quorum()
+    {
+        string[] names = ["a", "b", "c"];
+        var monitors = Maps.Monitors.MonitorMap.Create(names.Select(static n => new Maps.Monitors.MonitorEntry(n, "", "")));
+        _world.State = _world.State with { Map = _world.Map with { Monitors = monitors } };
+        ChangeResult Revoke(string host) =>
+            _world.Command(new() { HostRevoke = new() { Host = host, Confirm = true, ReachableMonitors = { names } } });
+
+        Assert.Equal(CommandStatus.Ok, Revoke("a").Status);
+        ResultAssert.Is(ErrorCode.QuorumAtRisk, Revoke("b"));
+    }
+
+    [Fact]
     public void Removing_a_client_that_has_secrets_needs_confirmation()
     {
         _world.Command(new() { AuthAdd = new() { Entity = "client.app", Caps = new() { Mon = "allow rw" } } });

@@ -1,3 +1,5 @@
+using Cairn.Admin.Files;
+using Cairn.Linux;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Admin.Monitors;
@@ -15,6 +17,11 @@ internal static class MonitorBackupFile
                 ErrorCode.Usage, $"'{path}' is not a file name; specify a file, such as {Path.Join(path, "monitors.backup")}");
         }
 
+        if (FileModeInfo.FromPath(path) is { IsRegularFile: false })
+        {
+            throw new AdminException(ErrorCode.InvalidArgument, $"{path} is not a regular file");
+        }
+
         if (Path.GetDirectoryName(Path.GetFullPath(path)) is var directory && !Directory.Exists(directory))
         {
             throw new AdminException(ErrorCode.FileNotFound, $"cannot write {path}: directory {directory} does not exist");
@@ -24,6 +31,7 @@ internal static class MonitorBackupFile
     /// <summary>Writes the file atomically, so that an incomplete backup never replaces the previous one.</summary>
     public static async Task WriteAsync(string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
+        path = KernelPath.FollowLinks(path) ?? throw new AdminException(ErrorCode.InvalidArgument, $"{path} does not lead to a file");
         string part = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
         try
         {

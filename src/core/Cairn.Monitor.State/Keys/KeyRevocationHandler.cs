@@ -30,8 +30,8 @@ internal static partial class KeyRevocationHandler
                 ErrorCode.UpgradeRequired, "some daemons run an older release; revoke each of the host's keys with 'cairn auth revoke'");
         }
 
-        OsdMap map = draft.Map;
-        string[] names = [.. new[] { $"client.{command.Host}", $"mon.{command.Host.Replace('.', '-')}" }
+        (OsdMap map, string monitor) = (draft.Map, command.Host.Replace('.', '-'));
+        string[] names = [.. new[] { $"client.{command.Host}", $"mon.{monitor}" }
             .Where(static name => EntityNamePattern().IsMatch(name) && name != ClientCaps.Administrator)];
         ILookup<string?, string> osds = Enumerable.Range(0, map.Osds.Length).Where(id => map.Osds[id] is not null)
             .ToLookup(id => map.Crush.Tree.GetLocation(id) is [var parent, ..] ? parent.Name : null, static id => $"osd.{id}");
@@ -41,6 +41,17 @@ internal static partial class KeyRevocationHandler
         if (!osds.Contains(command.Host) && !names.Any(IsKnown))
         {
             return ChangeResult.NotFound(ErrorCode.HostNotFound, "the host does not exist; see 'cairn host ls'");
+        }
+
+        // A monitor that another command has just revoked may still have been reachable.
+        bool IsLockedOut(string name) => map.Revocations.Generations.ContainsKey(name)
+            && draft.Certificates.Of(name).All(c => map.Revocations.IsRevoked(name, c.Generation, c.KeyId));
+        if (map.Monitors.FindMember(monitor) is not null && map.Monitors.Members.Length / 2 >= map.Monitors.Members.Count(
+            m => m.Name != monitor && command.ReachableMonitors.Contains(m.Name) && !IsLockedOut($"mon.{m.Name}")))
+        {
+            return ChangeResult.Refused(
+                ErrorCode.QuorumAtRisk,
+                $"the quorum needs mon.{monitor}; first start or add other monitors, and remove those that are gone");
         }
 
         // The host may have a key that the monitors have no record of, and the keys of OSDs that have not booted and so have no location.

@@ -46,6 +46,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         MonitorRecoveryPlan plan = await CreatePlanAsync(UnsealSecrets(saved), cancellationToken);
         RequireRecoveryKey(plan.Map);
         RequireClientSecrets(plan);
+        using DataDirectoryLock? newLock = directoryLock is null ? CreateAndLockDirectory() : null;
         await WriteStateAsync(existing, plan, cancellationToken);
     }
 
@@ -100,8 +101,8 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         {
             ReportLostSecrets(
                 ErrorCode.ConfirmationRequired,
-                $"the newest secrets of {string.Join(", ", clients.Take(10))}{(clients.Length > 10 ? " and others" : "")} are lost",
-                "use 'cairn-mon restore' with a backup that was made after they were stored");
+                $"secrets that {string.Join(", ", clients.Take(10))}{(clients.Length > 10 ? " and others" : "")} stored are lost",
+                $"use 'cairn-mon restore' with a backup of map epoch {plan.Map.Encryption.SecretUpdates.Values.Max()} or later");
         }
     }
 
@@ -141,6 +142,19 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         }
 
         return DataDirectoryLock.Acquire(_dataDirectory);
+    }
+
+    /// <summary>The directory is created only now, so that a refused command leaves nothing behind.</summary>
+    private DataDirectoryLock CreateAndLockDirectory()
+    {
+        DataDirectoryLock created = DataDirectoryLock.Acquire(Directory.CreateDirectory(_dataDirectory).FullName);
+        if (DataDirectoryReplacer.GetEntries(_dataDirectory).Any())
+        {
+            created.Dispose();
+            throw new DataDirectoryInUseException($"another process has just created {_dataDirectory}");
+        }
+
+        return created;
     }
 
     private void RequireSameCluster(MonitorState saved)

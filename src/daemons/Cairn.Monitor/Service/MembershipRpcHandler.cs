@@ -35,12 +35,11 @@ internal sealed class MembershipRpcHandler(
                 : null;
         }
 
-        if (command.HostRevoke?.Host.Replace('.', '-') is { } name && members.Local.FindMember(name) is not null)
+        if (command.HostRevoke is { } revoke)
         {
             await node.ConfirmLeadershipAsync(cancellationToken);
-            return (await GetReachableMonitorsAsync(cancellationToken)).Count(other => other != name) > members.Local.Members.Length / 2
-                ? null
-                : (ErrorCode.QuorumAtRisk, $"the quorum needs mon.{name}; first start or add other monitors, or run 'cairn mon rm {name}'");
+            revoke.ReachableMonitors.Clear();
+            revoke.ReachableMonitors.Add(await GetReachableMonitorsAsync(cancellationToken));
         }
 
         if (command.MonRemove is not { } remove || members.Local.FindMember(remove.Name) is null)
