@@ -121,7 +121,7 @@ public sealed class SpaceReclaimerTests
                 await RemoveAsync(store, (count / 100) + 1);
                 while (store.Usage.UsedRatio > 0.25)
                 {
-                    await store.CheckpointAsync().WaitAsync(Testing.Hang.Limit);
+                    await store.CheckpointAsync().WaitAsync(Hang.Limit);
                 }
             }
         }
@@ -166,7 +166,7 @@ public sealed class SpaceReclaimerTests
 
         while (store.Usage.UsedRatio > fragmentedShare + 0.25)
         {
-            await store.CheckpointAsync().WaitAsync(Testing.Hang.Limit);
+            await store.CheckpointAsync().WaitAsync(Hang.Limit);
         }
     }
 
@@ -194,7 +194,7 @@ public sealed class SpaceReclaimerTests
         }
 
         await Submit(store, [.. removals]);
-        Assert.True(SpinWait.SpinUntil(() => store.Usage.UsedRatio < 0.2, Testing.Hang.Limit), $"{store.Usage}");
+        Assert.True(SpinWait.SpinUntil(() => store.Usage.UsedRatio < 0.2, Hang.Limit), $"{store.Usage}");
     }
 
     [Fact]
@@ -210,7 +210,7 @@ public sealed class SpaceReclaimerTests
         for (int round = 0; round < 5; round++)
         {
             await Submit(store, [.. Enumerable.Range(0, 50).Select(key => new SetOmap(Id, $"new {round} {key}", new byte[1]))]);
-            Assert.True(SpinWait.SpinUntil(() => store.Engine.ChangeBytes == 0 && store.IsSettled, Testing.Hang.Limit));
+            Assert.True(SpinWait.SpinUntil(() => store.Engine.ChangeBytes == 0 && store.IsSettled, Hang.Limit));
             oldest = round == 0 ? store.Engine.Manifest.Runs[0].Tables[0].Id : oldest;
         }
 
@@ -227,7 +227,7 @@ public sealed class SpaceReclaimerTests
         await store.CheckpointAsync();
         long used = store.Usage.UsedBytes;
         await Submit(store, [.. Enumerable.Range(0, 32).Select(static i => new WriteData(Id, (ulong)i * 8192, new byte[4096]))]);
-        Assert.True(SpinWait.SpinUntil(() => store.Usage.UsedBytes == used, Testing.Hang.Limit), $"{store.Usage} instead of {used}");
+        Assert.True(SpinWait.SpinUntil(() => store.Usage.UsedBytes == used, Hang.Limit), $"{store.Usage} instead of {used}");
     }
 
     private static async Task<int> FillAsync(ObjectStore store, Func<int, StoreOp> create)

@@ -1,4 +1,4 @@
-namespace Cairn.Testing;
+namespace Cairn.TestSupport;
 
 /// <summary>The only upper bound on real time that a test may have.</summary>
 internal static class Hang

@@ -1,4 +1,4 @@
-namespace Cairn.Testing;
+namespace Cairn.TestSupport;
 
 /// <summary>The system clock, with timestamps that a test can move forward. Timers still run in real time.</summary>
 internal sealed class LaterClock : TimeProvider

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace Cairn.Testing;
+namespace Cairn.TestSupport;
 
 /// <summary>Asserts an error's code, and the data that its message must mention (names, numbers, commands), but not its wording.</summary>
 internal static class ErrorAssert
