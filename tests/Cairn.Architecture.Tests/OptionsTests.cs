@@ -31,7 +31,7 @@ public sealed partial class OptionsTests
     [Theory]
     [InlineData("Cairn.Osd/OsdOptions.cs")]
     [InlineData("Cairn.Pg/PgOptions.cs")]
-    [InlineData("Cairn.Pg/Ops/OpLimits.cs")]
+    [InlineData("Cairn.Objects/Operations/OpLimits.cs")]
     [InlineData("DataPlane/DataPlaneOptions.cs")]
     [InlineData("Objecter/ObjecterOptions.cs")]
     [InlineData("Scheduling/SchedulerOptions.cs")]

@@ -20,7 +20,7 @@ internal static partial class PgComponentDependencies
         ["Locking"] = [],
         ["Ops"] = [],
         ["Peering"] = ["*"],
-        ["Recovery"] = ["Locking", "Ops", "Peering", "Writes"],
+        ["Recovery"] = ["Locking", "Peering", "Writes"],
         ["RecoveryControl"] = ["Backfill", "Leases", "Peering", "Recovery", "Reservations", "Scrub", "Writes"],
         ["Reservations"] = ["Peering"],
         ["Scrub"] = ["Backends", "Locking", "Peering", "Reservations", "Writes"],

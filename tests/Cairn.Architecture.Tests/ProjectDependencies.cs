@@ -25,6 +25,8 @@ internal static class ProjectDependencies
         ["Cairn.Osd"] = ["Cairn.Pg", "Cairn.Store", "Cairn.Messaging", "Cairn.Daemons"],
         ["Cairn.Monitor"] = ["Cairn.Monitor.State", "Cairn.Messaging", "Cairn.Daemons", "Cairn.Client"],
         ["Cairn.Client"] = ["Cairn.Messaging"],
+        ["Cairn.Client.DependencyInjection"] = ["Cairn.Client"],
+        ["Cairn.Testing"] = ["Cairn.Client"],
         ["Cairn.Volumes"] = ["Cairn.Client"],
         ["Cairn.Nbd"] = ["Cairn.Volumes", "Cairn.Daemons"],
         ["Cairn.Admin"] = ["Cairn.Client", "Cairn.Volumes", "Cairn.Hosting", "Cairn.Monitor.State"],

@@ -21,7 +21,8 @@ internal static class PurityChecker
     {
         "System.IO.InvalidDataException", "System.IO.EndOfStreamException", "System.IO.MemoryStream", "System.IO.Stream",
         "System.IO.StringReader", "System.IO.StringWriter", "System.IO.TextReader", "System.IO.TextWriter",
-        "System.IO.Hashing.XxHash3", "System.IO.Hashing.NonCryptographicHashAlgorithm",
+        "System.IO.Hashing.XxHash3", "System.IO.Hashing.XxHash32", "System.IO.Hashing.XxHash64",
+        "System.IO.Hashing.NonCryptographicHashAlgorithm",
         "Microsoft.CodeAnalysis.EmbeddedAttribute",
     };
 

@@ -3,7 +3,8 @@ using Cairn.Benchmarks.Crush;
 
 // "speed" runs a quick CRUSH benchmark, "pg" one of the PG write path, and "crc" one of checksums. "sizes" prints the encoded size of a
 // map, "map RACKS HOSTS OSDS" prints a map text for crushtool, and "mon OSDS" measures the load of a large cluster on its leader.
-// "catalog CONF VOLUMES MONITOR_PID" measures volume commands on a running cluster. Any other arguments go to BenchmarkDotNet.
+// "catalog CONF VOLUMES MONITOR_PID" measures volume commands on a running cluster, and "leases CAIRN" locks and notifications on
+// one of its own. Any other arguments go to BenchmarkDotNet.
 switch (args)
 {
     case ["pg"]:
@@ -15,6 +16,9 @@ switch (args)
     case ["catalog", var conf, var volumes, var pid]:
         Environment.ExitCode =
             await Cairn.Benchmarks.Volumes.CatalogBenchmark.RunAsync(conf, int.Parse(volumes), int.Parse(pid), Console.Out) ? 0 : 1;
+        break;
+    case ["leases", var executable]:
+        Environment.ExitCode = await Cairn.Benchmarks.Client.LeaseBenchmark.RunAsync(executable, Console.Out) ? 0 : 1;
         break;
     case ["crc"]:
         Cairn.Benchmarks.Checksums.Crc32CQuickBenchmark.Print(Console.Out);

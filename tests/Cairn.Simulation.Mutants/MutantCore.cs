@@ -88,7 +88,8 @@ public sealed partial class MutantCore
                 || file == $"{project}/obj/Release/net10.0/{Path.GetFileName(project)}.GlobalUsings.g.cs")
             {
                 unused.Remove(file);
-                sources.Add((file, GeneratedPattern().Replace(patch.Apply(file, File.ReadAllText(path)), "$2 Regex $3() => new($1);")));
+                string text = GeneratedPattern().Replace(patch.Apply(file, File.ReadAllText(path)), "$2 Regex $3() => new($1);");
+                sources.Add((file, LogMethodPattern().Replace(text, "static $1 { }")));
             }
         }
 
@@ -102,9 +103,13 @@ public sealed partial class MutantCore
     [GeneratedRegex(@"\[GeneratedRegex\((.*?)\)\]\s+(\w+ static) partial Regex (\w+)\(\);", RegexOptions.Singleline)]
     private static partial Regex GeneratedPattern();
 
+    /// <summary>Finds the log methods, which need another generator.</summary>
+    [GeneratedRegex(@"static partial (void \w+\(ILogger [^)]*\));")]
+    private static partial Regex LogMethodPattern();
+
     /// <returns>The first violation that the simulator found with this seed, or null if there is none.</returns>
-    public string? Run(ulong seed, bool? volumes, bool erasure) =>
-        _run.CreateDelegate<Func<ulong, bool?, bool, string?>>()(seed, volumes, erasure);
+    public string? Run(ulong seed, SourcePatch patch) =>
+        _run.CreateDelegate<Func<ulong, bool?, bool, bool, string?>>()(seed, patch.Volumes, patch.IsErasure, patch.IsLeases);
 
     /// <summary>
     /// Loads the mutated project, and separate copies of all other product and simulator assemblies so that they do not bind to the real

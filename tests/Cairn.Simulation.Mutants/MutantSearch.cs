@@ -30,7 +30,7 @@ public sealed record MutantSearch(SourcePatch Patch, long Histories, ulong Seed,
                     seed = firstSeed + (ulong)started++;
                 }
 
-                string? violation = core.Run(seed, patch.Volumes, patch.IsErasure);
+                string? violation = core.Run(seed, patch);
                 lock (gate)
                 {
                     done++;

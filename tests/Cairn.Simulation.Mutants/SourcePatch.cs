@@ -24,6 +24,9 @@ public sealed class SourcePatch
     /// <summary>Whether the bug needs an erasure-coded pool, which its name indicates.</summary>
     public bool IsErasure => Name.Contains("-erasure-", StringComparison.Ordinal);
 
+    /// <summary>Whether the bug needs locks or watches, which its name indicates.</summary>
+    public bool IsLeases => Name.StartsWith('l');
+
     public IEnumerable<string> Files => _hunks.Select(static h => h.File).Distinct();
 
     public static SourcePatch Read(string path)

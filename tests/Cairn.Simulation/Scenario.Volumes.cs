@@ -4,13 +4,30 @@ using Cairn.Simulation.Network;
 using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Stores;
 using Cairn.Simulation.Volumes;
+using Cairn.Simulation.Workloads;
 
 namespace Cairn.Simulation;
 
-// This part of the class derives the scenarios of volumes. Their clusters are small, because their subject is not the PGs.
+// This part of the class derives the scenarios of volumes and of leases. Their clusters are small, because their subject is not the PGs.
 public sealed partial record Scenario
 {
     private const double VolumeShare = 0.3;
+
+    private static Scenario CreateLeaseScenario(SeededRandom random, ScenarioOverrides limits)
+    {
+        Scenario basis = CreateVolumeScenario(random, limits with { Volumes = true, Seconds = limits.Seconds ?? 25 })!;
+        return basis with
+        {
+            Cluster = basis.Cluster with { HasObjectLeases = true },
+            Workload = new LeaseWorkload((int)random.NextInRange(2, 4), random.NextInRange(2_000_000, 12_000_000)),
+            Faults =
+            [
+                .. basis.Faults.Where(static f => f is not MonitorRecoveryFault),
+                .. CreateFaults(random, limits.Faults, pgNumMax: 4, mayLoseDisks: false).Where(
+                    f => f is OsdKillFault or OsdAdminFault or StalePrimaryFault && basis.Faults.All(b => b.GetType() != f.GetType())),
+            ],
+        };
+    }
 
     /// <returns>Null if the seed is not one of a volume scenario.</returns>
     private static Scenario? CreateVolumeScenario(SeededRandom random, ScenarioOverrides limits)

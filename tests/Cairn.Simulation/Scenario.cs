@@ -40,9 +40,10 @@ public sealed partial record Scenario
     public static Scenario FromSeed(ulong seed, ScenarioOverrides limits)
     {
         bool isErasure = limits.Erasure ?? (limits.Osds is null && new SeededRandom(seed ^ 0xe2a5).NextBool(0.15));
-        if (CreateVolumeScenario(new SeededRandom(seed ^ 0x7012e5), limits) is { } volumes)
+        var libraryRandom = new SeededRandom(seed ^ 0x7012e5);
+        if ((limits.Leases ? CreateLeaseScenario(libraryRandom, limits) : CreateVolumeScenario(libraryRandom, limits)) is { } library)
         {
-            return isErasure ? WithErasureCoding(volumes, new SeededRandom(seed ^ 0xec0de), limits) : volumes;
+            return isErasure ? WithErasureCoding(library, new SeededRandom(seed ^ 0xec0de), limits) : library;
         }
 
         var random = new SeededRandom(seed ^ 0x5ce7a410);

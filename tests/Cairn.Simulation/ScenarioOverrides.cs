@@ -16,6 +16,9 @@ public sealed record ScenarioOverrides
     /// <summary>Whether all scenarios are about volumes or none is.</summary>
     public bool? Volumes { get; init; }
 
+    /// <summary>Whether all scenarios are about locks and watches. Otherwise none is.</summary>
+    public bool Leases { get; init; }
+
     /// <summary>Whether to run pairs of destructive commands instead of scenarios. The other overrides do not apply to them.</summary>
     public bool Pairs { get; init; }
 
@@ -31,6 +34,7 @@ public sealed record ScenarioOverrides
         Faults.Count > 0 ? $" --faults {string.Join(',', Faults)}" : "",
         Disaster is { } disaster ? $" --disasters {(disaster ? "all" : "none")}" : "",
         Volumes is { } volumes ? $" --volumes {(volumes ? "all" : "none")}" : "",
+        Leases ? " --leases all" : "",
         Pairs ? " --pairs all" : "",
         Erasure is { } erasure ? $" --erasure {(erasure ? "all" : "none")}" : "",
         Seconds is { } seconds ? FormattableString.Invariant($" --seconds {seconds}") : "");

@@ -12,6 +12,7 @@ using Cairn.Simulation.Faults;
 using Cairn.Simulation.History;
 using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Volumes;
+using Cairn.Simulation.Workloads;
 
 namespace Cairn.Simulation;
 
@@ -64,8 +65,9 @@ public sealed class Simulation
         simulation._violations.InsertRange(0, volumes?.Violations ?? []);
         SimCluster simCluster = simulation._simCluster;
         return new SimulationResult(
-            seed, simulation._violations, volumes?.Operations ?? simCluster.Operations.Count, simCluster.Events.ProcessedCount,
-            simCluster.Events.NowUs, simCluster.Coverage, trace);
+            seed, simulation._violations,
+            volumes?.Operations ?? (scenario.Workload as LeaseWorkload)?.Operations ?? simCluster.Operations.Count,
+            simCluster.Events.ProcessedCount, simCluster.Events.NowUs, simCluster.Coverage, trace);
     }
 
     private void Run()
@@ -137,6 +139,11 @@ public sealed class Simulation
             yield return snapshots;
         }
 
+        if (_scenario.Workload is IChecker workload)
+        {
+            yield return workload;
+        }
+
         yield return new SnapshotTrimChecker();
         yield return _replicas;
         yield return new ReplicaChecker();
@@ -168,7 +175,7 @@ public sealed class Simulation
         {
             RunUntil(_simCluster.Events.NowUs + 500_000);
             bool isStable = _simCluster.IsClean && _simCluster.Clients.All(static c => c.UnfinishedTasks == 0)
-                && (_simCluster.Operations.Count > 0 || _scenario.Workload is VolumeWorkload)
+                && (_simCluster.Operations.Count > 0 || _scenario.Workload is not ObjectWorkload)
                 && _simCluster.Monitor.Map.Pools.Keys.All(p => _simCluster.Monitor.Map.GetLastTrimEpoch(p) == Epoch.None);
             stableChecks = isStable ? stableChecks + 1 : 0;
             if (stableChecks >= 4 && _simCluster.Events.NowUs > _scenario.FaultsUs + 10_000_000)

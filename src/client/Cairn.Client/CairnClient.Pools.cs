@@ -27,6 +27,12 @@ public sealed partial class CairnClient
         return await OpenPoolAsync(name, cancellationToken).NoContext();
     }
 
+    async Task<IPoolContext> ICairnClient.CreatePoolAsync(string name, int? copies, int? pgNum, CancellationToken cancellationToken) =>
+        await CreatePoolAsync(name, copies, pgNum, cancellationToken).NoContext();
+
+    async Task<IPoolContext> ICairnClient.OpenPoolAsync(string name, CancellationToken cancellationToken) =>
+        await OpenPoolAsync(name, cancellationToken).NoContext();
+
     /// <summary>Removes a pool and all its data, unless its volumes are open or have clones in other pools.</summary>
     /// <param name="name">The pool name.</param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>

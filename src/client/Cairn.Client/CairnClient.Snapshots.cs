@@ -25,6 +25,9 @@ public sealed partial class CairnClient
         return CreateSnapshotAsync(this, _objecter, [.. namespaces], cancellationToken);
     }
 
+    Task<SnapshotInfo> ICairnClient.CreateSnapshotAsync(IEnumerable<IPoolContext> namespaces, CancellationToken cancellationToken) =>
+        CreateSnapshotAsync(namespaces.Cast<PoolContext>(), cancellationToken);
+
     /// <summary>Takes a snapshot of several namespaces at the same instant, with the caller's own commands to the monitors.</summary>
     /// <param name="namespaces">The namespaces, at most 1,000.</param>
     /// <param name="create">Has the monitors create the snapshot, and returns its number. It may be called several times.</param>

@@ -15,7 +15,7 @@ namespace Cairn.Client;
 /// thread-safe, and one instance is enough for an entire process. It connects on first use, so it can be created before the cluster is up.
 /// </summary>
 /// <remarks>Source: Ceph's librados, which also has a cluster handle and one I/O context for each pool.</remarks>
-public sealed partial class CairnClient : IMonitorCommandClient, IAsyncDisposable, IDisposable
+public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, IDisposable
 {
     private readonly ILogger _logger;
     private readonly EntityIdentity? _identity;

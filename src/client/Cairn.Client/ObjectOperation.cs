@@ -21,6 +21,14 @@ public sealed class ObjectOperation
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation Write(long offset, ReadOnlyMemory<byte> data) => Add(new WriteOp(RequireNonNegative(offset), data));
 
+    /// <summary>Fills a range with copies of a pattern, which is sent only once. One operation can fill 16 MiB.</summary>
+    /// <param name="offset">The offset of the first byte.</param>
+    /// <param name="length">The number of bytes to fill: a multiple of the pattern's length.</param>
+    /// <param name="pattern">The bytes to repeat.</param>
+    /// <inheritdoc cref="Create" path="/returns"/>
+    public ObjectOperation WriteSame(long offset, long length, ReadOnlyMemory<byte> pattern) =>
+        Add(new WriteSameOp(RequireNonNegative(offset), RequireNonNegative(length), pattern));
+
     /// <summary>Replaces all of the object's data. Its xattrs and omap are kept.</summary>
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation WriteFull(ReadOnlyMemory<byte> data) => Add(new WriteFullOp(data));
@@ -62,6 +70,16 @@ public sealed class ObjectOperation
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation RemoveOmapKeys(IEnumerable<string> keys) => Add(new OmapRemoveKeysOp([.. RequireNotNull(keys)]));
 
+    /// <summary>Removes the omap keys in a range. Over 1,024 entries or 8 MiB are <see cref="CairnStatus.TooLarge"/>.</summary>
+    /// <param name="from">The first key.</param>
+    /// <param name="to">The first key after the range, or null if it has no end.</param>
+    /// <inheritdoc cref="Create" path="/returns"/>
+    public ObjectOperation RemoveOmapRange(string from, string? to) => Add(new OmapRemoveRangeOp(RequireNotNull(from), to));
+
+    /// <summary>Adds to a signed 64-bit little-endian value, and returns the sum in that format. A missing key counts as 0.</summary>
+    /// <inheritdoc cref="Create" path="/returns"/>
+    public ObjectOperation AddOmap(string key, long delta) => Add(new OmapAddOp(RequireNotNull(key), delta));
+
     /// <summary>Removes all omap entries.</summary>
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation ClearOmap() => Add(new OmapClearOp());
@@ -71,6 +89,21 @@ public sealed class ObjectOperation
     /// <param name="length">The number of bytes to read, or null to read to the end.</param>
     /// <inheritdoc cref="Create" path="/returns"/>
     public ObjectOperation Read(long offset = 0, long? length = null) => Add(CreateReadStep(offset, length));
+
+    /// <summary>Computes checksums on the OSD, and returns them in little-endian order, one for each chunk.</summary>
+    /// <param name="algorithm">The algorithm.</param>
+    /// <param name="offset">The offset of the first byte.</param>
+    /// <param name="length">The positive number of bytes, or null for all. The range ends where the object does.</param>
+    /// <param name="chunkSize">The size of each chunk except the last, or null for one chunk. There can be 65,536.</param>
+    /// <param name="seed">The seed for each chunk.</param>
+    /// <inheritdoc cref="Create" path="/returns"/>
+    public ObjectOperation Checksum(
+        ChecksumAlgorithm algorithm, long offset = 0, long? length = null, int? chunkSize = null, ulong seed = 0)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(length ?? 1, nameof(length));
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(chunkSize ?? 1, nameof(chunkSize));
+        return Add(new ChecksumOp((ChecksumKind)algorithm, RequireNonNegative(offset), (ulong)(length ?? 0), chunkSize ?? 0, seed));
+    }
 
     /// <summary>Reads the object's size, modification time and version.</summary>
     /// <inheritdoc cref="Create" path="/returns"/>
@@ -92,7 +125,24 @@ public sealed class ObjectOperation
     /// <param name="after">The key to start after, or null to start at the first key.</param>
     /// <param name="max">The maximum number of entries to return. The OSD may return fewer.</param>
     /// <inheritdoc cref="Create" path="/returns"/>
+    [System.Runtime.CompilerServices.OverloadResolutionPriority(1)]
     public ObjectOperation GetOmapRange(string? after, int max) => Add(new OmapGetRangeOp(after, max));
+
+    /// <summary>Reads the first omap entries that a query selects.</summary>
+    /// <param name="query">The entries to read, and their order.</param>
+    /// <param name="max">The maximum number of entries to return. The OSD may return fewer.</param>
+    /// <inheritdoc cref="Create" path="/returns"/>
+    public ObjectOperation GetOmapRange(OmapQuery query, int max) => Add(new OmapGetRangeOp(RequireNotNull(query).After, max)
+    {
+        Prefix = RequireNotNull(query.Prefix), IsReverse = query.Reverse, KeysOnly = query.KeysOnly,
+    });
+
+    /// <summary>
+    /// Fails the operation with <see cref="LockLostException"/> unless this lock on the same object is held. Only this step keeps a former
+    /// holder from writing: locks are otherwise advisory.
+    /// </summary>
+    /// <inheritdoc cref="Create" path="/returns"/>
+    public ObjectOperation AssertLock(IObjectLock held) => Add(new AssertLockOp(RequireNotNull(held).Id));
 
     /// <summary>Fails the operation unless the object exists.</summary>
     /// <inheritdoc cref="Create" path="/returns"/>
@@ -117,6 +167,10 @@ public sealed class ObjectOperation
     public ObjectOperation CompareOmap(string key, ValueComparison comparison, ReadOnlyMemory<byte> value) =>
         Add(new OmapCompareOp(RequireNotNull(key), (Comparison)comparison, value));
 
+    /// <summary>Lists the kinds of the steps, for logs and tests.</summary>
+    /// <returns>A text such as "assert-lock, append".</returns>
+    public override string ToString() => string.Join(", ", _steps.Select(static s => s.Kind));
+
     /// <summary>
     /// Creates a read step. On the wire, a length of 0 means the entire object, so a zero-length read becomes an existence check.
     /// </summary>
@@ -138,7 +192,7 @@ public sealed class ObjectOperation
         return value;
     }
 
-    private ObjectOperation Add(ObjectOp step)
+    internal ObjectOperation Add(ObjectOp step)
     {
         _steps.Add(step);
         return this;

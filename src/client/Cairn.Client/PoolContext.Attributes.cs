@@ -1,5 +1,7 @@
+using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using Cairn.Client.Objecter;
+using Cairn.Client.Striping;
 using Cairn.Objects.Operations;
 
 namespace Cairn.Client;
@@ -13,26 +15,16 @@ public sealed partial class PoolContext
 {
     private const int OmapPageEntries = 1000;
 
-    /// <summary>Sets an xattr, creating the object if necessary.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
+    /// <inheritdoc/>
     public Task<ObjectVersion> SetXattrAsync(
-        string name, string xattr, ReadOnlyMemory<byte> value, CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(xattr);
-        return ModifyAsync(name, new SetXattrOp(xattr, value), cancellationToken);
-    }
+        string name, string xattr, ReadOnlyMemory<byte> value, CancellationToken cancellationToken = default) =>
+        ModifyAsync(name, new SetXattrOp(StripeLayout.RequireOtherXattr(xattr, name), value), cancellationToken);
 
-    /// <summary>Removes an xattr if it exists.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
-    public Task<ObjectVersion> RemoveXattrAsync(string name, string xattr, CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(xattr);
-        return ModifyAsync(name, new RemoveXattrOp(xattr), cancellationToken);
-    }
+    /// <inheritdoc/>
+    public Task<ObjectVersion> RemoveXattrAsync(string name, string xattr, CancellationToken cancellationToken = default) =>
+        ModifyAsync(name, new RemoveXattrOp(StripeLayout.RequireOtherXattr(xattr, name)), cancellationToken);
 
-    /// <summary>Reads an xattr.</summary>
-    /// <returns>The value of the xattr.</returns>
-    /// <exception cref="CairnException">The object has no such xattr (<see cref="CairnStatus.NoData"/>).</exception>
+    /// <inheritdoc/>
     public async Task<byte[]> GetXattrAsync(string name, string xattr, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(xattr);
@@ -40,16 +32,14 @@ public sealed partial class PoolContext
         return response.Reply.Results[0].Data.ToArray();
     }
 
-    /// <summary>Reads all xattrs.</summary>
-    /// <returns>The values, keyed by name.</returns>
+    /// <inheritdoc/>
     public async Task<IReadOnlyDictionary<string, byte[]>> GetXattrsAsync(string name, CancellationToken cancellationToken = default)
     {
         using OpResponse response = await SubmitAsync(name, [new GetXattrsOp()], cancellationToken).NoContext();
         return response.Reply.Results[0].Values.ToDictionary(v => v.Key, v => v.Value.ToArray(), StringComparer.Ordinal);
     }
 
-    /// <summary>Sets omap entries, creating the object if necessary. Other entries are unchanged.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
+    /// <inheritdoc/>
     public Task<ObjectVersion> SetOmapAsync(
         string name, IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> entries, CancellationToken cancellationToken = default)
     {
@@ -57,21 +47,18 @@ public sealed partial class PoolContext
         return ModifyAsync(name, new OmapSetOp([.. entries]), cancellationToken);
     }
 
-    /// <summary>Removes omap entries. Missing keys are ignored.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
+    /// <inheritdoc/>
     public Task<ObjectVersion> RemoveOmapKeysAsync(string name, IEnumerable<string> keys, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(keys);
         return ModifyAsync(name, new OmapRemoveKeysOp([.. keys]), cancellationToken);
     }
 
-    /// <summary>Removes all omap entries.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
+    /// <inheritdoc/>
     public Task<ObjectVersion> ClearOmapAsync(string name, CancellationToken cancellationToken = default) =>
         ModifyAsync(name, new OmapClearOp(), cancellationToken);
 
-    /// <summary>Reads omap entries.</summary>
-    /// <returns>The keys that exist, with their values.</returns>
+    /// <inheritdoc/>
     public async Task<IReadOnlyDictionary<string, byte[]>> GetOmapAsync(
         string name, IEnumerable<string> keys, CancellationToken cancellationToken = default)
     {
@@ -81,35 +68,47 @@ public sealed partial class PoolContext
         return response.Reply.Results[0].Values.ToDictionary(v => v.Key, v => v.Value.ToArray(), StringComparer.Ordinal);
     }
 
-    /// <summary>Reads omap entries in the order of their keys' UTF-8 bytes.</summary>
-    /// <param name="name">The object name.</param>
-    /// <param name="after">The key to start after, or null to start at the first key.</param>
-    /// <param name="max">The maximum number of entries to return. The OSD may return fewer.</param>
-    /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <returns>A page of entries.</returns>
-    public async Task<OmapPage> GetOmapRangeAsync(string name, string? after, int max, CancellationToken cancellationToken = default)
+    /// <inheritdoc/>
+    [OverloadResolutionPriority(1)]
+    public Task<OmapPage> GetOmapRangeAsync(string name, string? after, int max, CancellationToken cancellationToken = default) =>
+        GetOmapRangeAsync(name, new OmapQuery { After = after }, max, cancellationToken);
+
+    /// <inheritdoc/>
+    public async Task<OmapPage> GetOmapRangeAsync(string name, OmapQuery query, int max, CancellationToken cancellationToken = default)
     {
-        using OpResponse response = await SubmitAsync(name, [new OmapGetRangeOp(after, max)], cancellationToken).NoContext();
+        using OpResponse response =
+            await SubmitAsync(name, new ObjectOperation().GetOmapRange(query, max).Steps, cancellationToken).NoContext();
         StepResult result = response.Reply.Results[0];
         return new OmapPage([.. result.Values.Select(v => new KeyValuePair<string, byte[]>(v.Key, v.Value.ToArray()))], result.More);
     }
 
-    /// <summary>Enumerates all omap entries in order. This is not a snapshot: concurrent changes may or may not be seen.</summary>
-    /// <returns>The entries, read page by page.</returns>
+    /// <inheritdoc/>
+    public IAsyncEnumerable<KeyValuePair<string, byte[]>> EnumerateOmapAsync(string name, CancellationToken cancellationToken = default) =>
+        EnumerateOmapAsync(name, new OmapQuery(), cancellationToken);
+
+    /// <inheritdoc/>
     public async IAsyncEnumerable<KeyValuePair<string, byte[]>> EnumerateOmapAsync(
-        string name, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        string name, OmapQuery query, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
-        string? after = null;
-        OmapPage page;
-        do
+        for (OmapPage? page = null; page is null or { More: true };)
         {
-            page = await GetOmapRangeAsync(name, after, OmapPageEntries, cancellationToken).NoContext();
+            page = await GetOmapRangeAsync(
+                name, page is null ? query : query with { After = page.Entries[^1].Key }, OmapPageEntries, cancellationToken).NoContext();
             foreach (KeyValuePair<string, byte[]> entry in page.Entries)
             {
                 yield return entry;
-                after = entry.Key;
             }
         }
-        while (page.More);
     }
+
+    /// <inheritdoc/>
+    public async Task<long> AddOmapAsync(string name, string key, long delta, CancellationToken cancellationToken = default)
+    {
+        using OpResponse response = await SubmitAsync(name, new ObjectOperation().AddOmap(key, delta).Steps, cancellationToken).NoContext();
+        return BinaryPrimitives.ReadInt64LittleEndian(response.Reply.Results[0].Data.Span);
+    }
+
+    /// <inheritdoc/>
+    public Task<ObjectVersion> RemoveOmapRangeAsync(string name, string from, string? to, CancellationToken cancellationToken = default) =>
+        OmapRangeRemover.RemoveAsync(this, name, from, to, cancellationToken);
 }

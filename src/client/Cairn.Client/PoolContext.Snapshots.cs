@@ -13,7 +13,7 @@ public sealed partial class PoolContext
 {
     private const int SnapshotRemovalBatchSize = 10_000;
 
-    /// <summary>The snapshot that this context reads, or null for the current objects.</summary>
+    /// <inheritdoc/>
     public long? Snapshot => _snapshot == ObjectId.Head ? null : (long)_snapshot;
 
     internal NamespaceName WireName => new() { Pool = PoolId, PoolIdentity = _pool.Identity, Namespace = Namespace };
@@ -26,33 +26,23 @@ public sealed partial class PoolContext
     private IMonitorCommandClient Monitors =>
         _monitors ?? throw new InvalidOperationException("this context has no connection to the monitors");
 
-    /// <summary>Returns a view of this namespace at a snapshot. A client that may read the namespace may also read its snapshots.</summary>
-    /// <param name="snapshot">The snapshot number.</param>
-    /// <returns>
-    /// A new context. Its reads and listings fail with <see cref="SnapshotNotFoundException"/> once the snapshot is removed. Its writes
-    /// throw <see cref="InvalidOperationException"/> before anything is sent.
-    /// </returns>
+    /// <inheritdoc cref="IPoolContext.AtSnapshot"/>
     public PoolContext AtSnapshot(long snapshot)
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(snapshot);
         return new(_objecter, _pool, Namespace, _monitors, (ulong)snapshot);
     }
 
-    /// <summary>Creates a snapshot of the namespace. No data is copied, and operations pause for a few milliseconds.</summary>
-    /// <param name="cancellationToken">Cancels the wait. The snapshot may still be created.</param>
-    /// <inheritdoc cref="CairnClient.CreateSnapshotAsync(IEnumerable{PoolContext}, CancellationToken)" path="/returns"/>
-    /// <inheritdoc cref="CairnClient.CreateSnapshotAsync(IEnumerable{PoolContext}, CancellationToken)" path="/exception"/>
+    IPoolContext IPoolContext.AtSnapshot(long snapshot) => AtSnapshot(snapshot);
+
+    /// <inheritdoc/>
     public Task<SnapshotInfo> CreateSnapshotAsync(CancellationToken cancellationToken = default) =>
         CairnClient.CreateSnapshotAsync(Monitors, _objecter, [this], cancellationToken);
 
-    /// <summary>Returns the existing snapshots according to this client's latest map, oldest first.</summary>
-    /// <returns>The snapshots of this namespace.</returns>
+    /// <inheritdoc/>
     public IReadOnlyList<SnapshotInfo> GetSnapshots() => [.. MapWithPool?.GetSnapshots(PoolId, Namespace).All.Select(ToSnapshotInfo) ?? []];
 
-    /// <summary>Removes snapshots. The call returns promptly, and the OSDs free the unreferenced data in the background.</summary>
-    /// <param name="snapshots">The snapshot numbers. Snapshots that have already been removed are ignored.</param>
-    /// <param name="cancellationToken">Cancels the wait. The snapshots may still be removed.</param>
-    /// <returns>A task that completes when the snapshots can no longer be read.</returns>
+    /// <inheritdoc/>
     public async Task RemoveSnapshotsAsync(IEnumerable<long> snapshots, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(snapshots);
@@ -64,35 +54,21 @@ public sealed partial class PoolContext
         }
     }
 
-    /// <summary>Rolls an object's data, xattrs and omap back to a snapshot. If the object did not exist then, it is removed.</summary>
-    /// <param name="name">The object name.</param>
-    /// <param name="snapshot">The snapshot number.</param>
-    /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
-    /// <exception cref="SnapshotNotFoundException">The snapshot does not exist.</exception>
-    /// <exception cref="CairnException">
-    /// <see cref="CairnStatus.TooLarge"/>: too much has changed, or in more than about 2,000 separate places. Copy it from the snapshot.
-    /// </exception>
-    /// <remarks>To be able to undo this, create a snapshot first.</remarks>
+    /// <inheritdoc/>
     public Task<ObjectVersion> RestoreAsync(string name, long snapshot, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(snapshot);
         return ModifyAsync(name, new RollbackOp((ulong)snapshot), cancellationToken);
     }
 
-    /// <summary>
-    /// Lists the objects that may differ between a snapshot and this context's view, which is either the present or a later snapshot. This
-    /// includes objects that exist in only one of the two. The cost is proportional to the number of changed objects, not the total.
-    /// </summary>
-    /// <param name="since">The number of the earlier snapshot, or null to compare with an empty namespace.</param>
-    /// <param name="cancellationToken">Cancels the listing.</param>
-    /// <returns>The object names, in no particular order.</returns>
+    /// <inheritdoc/>
     public async IAsyncEnumerable<string> ListChangesAsync(
         long? since, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
         ulong from = (ulong)(since ?? 0);
         await foreach (ObjectId found in Scanner.ListAsync(
-            after => new ListChangedObjectsOp(after, ListPageObjects, Namespace, from, _snapshot), cancellationToken).NoContext())
+            ListPosition.Start, after => new ListChangedObjectsOp(after, ListPageObjects, Namespace, from, _snapshot), cancellationToken)
+            .NoContext())
         {
             yield return found.Name;
         }

@@ -14,7 +14,7 @@ namespace Cairn.Client;
 /// order, whether or not each call is awaited. Operations on the data of a striped object fail with <see cref="StripedFileException"/>,
 /// because they would see only its first stripe unit.
 /// </remarks>
-public sealed partial class PoolContext
+public sealed partial class PoolContext : IPoolContext
 {
     private readonly OsdObjecter _objecter;
     private readonly PoolHandle _pool;
@@ -40,73 +40,60 @@ public sealed partial class PoolContext
 
     internal TimeProvider Time => _objecter.Time;
 
-    /// <summary>The ID of the pool, which does not change when it is renamed.</summary>
+    internal OsdObjecter Objecter => _objecter;
+
+    /// <inheritdoc/>
     public long PoolId => _pool.Id;
 
-    /// <summary>The name of the pool at the time it was opened.</summary>
+    /// <inheritdoc/>
     public string PoolName => _pool.Name;
 
-    /// <summary>The namespace, or an empty string for the default namespace.</summary>
+    /// <inheritdoc/>
     public string Namespace { get; }
 
-    /// <summary>Returns a context for another namespace of the same pool, at the same snapshot.</summary>
-    /// <param name="nspace">The namespace, or an empty string for the default namespace.</param>
-    /// <returns>A new context.</returns>
+    /// <inheritdoc cref="IPoolContext.WithNamespace"/>
     public PoolContext WithNamespace(string nspace)
     {
         ArgumentNullException.ThrowIfNull(nspace);
         return new(_objecter, _pool, nspace, _monitors, _snapshot);
     }
 
-    /// <summary>Creates an empty object.</summary>
-    /// <param name="name">The object name.</param>
-    /// <param name="exclusive">Whether to fail if the object already exists.</param>
-    /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
-    /// <returns>The object's version.</returns>
-    /// <exception cref="ObjectExistsException">The object already exists and <paramref name="exclusive"/> is true.</exception>
+    /// <inheritdoc/>
+    public IStripedObject GetStripedObject(string name) => new StripedObject(this, name);
+
+    IPoolContext IPoolContext.WithNamespace(string nspace) => WithNamespace(nspace);
+
+    /// <inheritdoc/>
     public Task<ObjectVersion> CreateAsync(string name, bool exclusive, CancellationToken cancellationToken = default) =>
         ModifyAsync(name, new CreateOp(exclusive), cancellationToken);
 
-    /// <summary>Writes at an offset, creating and growing the object as needed. Any gap reads as zeros.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
+    /// <inheritdoc/>
     public Task<ObjectVersion> WriteAsync(
         string name, long offset, ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default) =>
         ModifyAsync(name, new WriteOp(ObjectOperation.RequireNonNegative(offset), data), cancellationToken);
 
-    /// <summary>Replaces all of the object's data, creating the object if necessary. Its xattrs and omap are kept.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
+    /// <inheritdoc/>
     public Task<ObjectVersion> WriteFullAsync(string name, ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default) =>
         ModifyAsync(name, new WriteFullOp(data), cancellationToken);
 
-    /// <summary>Appends data, creating the object if necessary.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
+    /// <inheritdoc/>
     public Task<ObjectVersion> AppendAsync(string name, ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default) =>
         ModifyAsync(name, new AppendOp(data), cancellationToken);
 
-    /// <summary>Sets the object's size. This does not create a missing object.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
+    /// <inheritdoc/>
     public Task<ObjectVersion> TruncateAsync(string name, long size, CancellationToken cancellationToken = default) =>
         ModifyAsync(name, new TruncateOp(ObjectOperation.RequireNonNegative(size)), cancellationToken);
 
-    /// <summary>Zeroes a range. The object does not grow.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
+    /// <inheritdoc/>
     public Task<ObjectVersion> ZeroAsync(string name, long offset, long length, CancellationToken cancellationToken = default) =>
         ModifyAsync(
             name, new ZeroOp(ObjectOperation.RequireNonNegative(offset), ObjectOperation.RequireNonNegative(length)), cancellationToken);
 
-    /// <summary>Removes the object.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/returns"/>
-    /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
+    /// <inheritdoc/>
     public Task<ObjectVersion> RemoveAsync(string name, CancellationToken cancellationToken = default) =>
         ModifyAsync(name, new RemoveOp(), cancellationToken);
 
-    /// <summary>Reads into a new array.</summary>
-    /// <param name="name">The object name.</param>
-    /// <param name="offset">The offset of the first byte.</param>
-    /// <param name="length">The number of bytes to read, or null to read to the end.</param>
-    /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <returns>The data, which is shorter than requested, or empty, if the object ends earlier.</returns>
-    /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
+    /// <inheritdoc/>
     public async Task<byte[]> ReadAsync(string name, long offset = 0, long? length = null, CancellationToken cancellationToken = default)
     {
         using OpResponse response = await SubmitAsync(
@@ -114,13 +101,7 @@ public sealed partial class PoolContext
         return response.Reply.Results[0].Data.ToArray();
     }
 
-    /// <summary>Reads into a buffer supplied by the caller.</summary>
-    /// <param name="name">The object name.</param>
-    /// <param name="offset">The offset of the first byte.</param>
-    /// <param name="destination">The buffer that receives the data. Do not reuse it after a cancellation.</param>
-    /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <returns>The number of bytes read, which is less than requested, or zero, if the object ends earlier.</returns>
-    /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
+    /// <inheritdoc/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<int> ReadAsync(string name, long offset, Memory<byte> destination, CancellationToken cancellationToken = default)
     {
@@ -131,13 +112,7 @@ public sealed partial class PoolContext
         return data.Length;
     }
 
-    /// <summary>Reads into a pooled buffer without copying. The caller must dispose the buffer.</summary>
-    /// <param name="name">The object name.</param>
-    /// <param name="offset">The offset of the first byte.</param>
-    /// <param name="length">The number of bytes to read, or null to read to the end.</param>
-    /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <returns>The data, which is shorter than requested, or empty, if the object ends earlier.</returns>
-    /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
+    /// <inheritdoc/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<ReadBuffer> ReadBufferAsync(
         string name, long offset = 0, long? length = null, CancellationToken cancellationToken = default)
@@ -156,11 +131,7 @@ public sealed partial class PoolContext
         return new ReadBuffer(response.Payload, response.Reply.Results[1].Data);
     }
 
-    /// <summary>Gets an object's size, modification time and version.</summary>
-    /// <param name="name">The object name.</param>
-    /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <returns>The object's metadata.</returns>
-    /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
+    /// <inheritdoc/>
     public async Task<ObjectInfo> StatAsync(string name, CancellationToken cancellationToken = default)
     {
         using OpResponse response = await SubmitAsync(name, [new StatOp()], cancellationToken).NoContext();
@@ -169,15 +140,7 @@ public sealed partial class PoolContext
             : throw new CairnException(CairnStatus.IoError, $"{DescribeObject(name)}: the OSD's stat reply contained no metadata");
     }
 
-    /// <summary>Applies a compound operation atomically.</summary>
-    /// <param name="name">The object name.</param>
-    /// <param name="operation">The steps. More may be added for another call as soon as this method returns.</param>
-    /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
-    /// <returns>The results of the steps.</returns>
-    /// <exception cref="CairnException">
-    /// A step failed, and the exception type indicates why. However, <see cref="CairnStatus.ResultsLost"/> means that an operation with
-    /// both writes and reads was applied, and only the results of its reads were lost.
-    /// </exception>
+    /// <inheritdoc/>
     public async Task<OperationResult> OperateAsync(string name, ObjectOperation operation, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(operation);
@@ -213,8 +176,17 @@ public sealed partial class PoolContext
             RequireReadOnly(steps);
         }
 
-        return _objecter.SubmitAsync(
-            _pool, new ObjectId(PoolId, Namespace, name, _snapshot), steps, _describe, cancellationToken, StartEpoch);
+        ObjectId target = new(PoolId, Namespace, name, _snapshot);
+        return _objecter.Map is { HasObjectLeases: false } && steps.Any(static s => s.IsExtended)
+            ? SubmitWhenEnabledAsync(target, steps, cancellationToken)
+            : _objecter.SubmitAsync(_pool, target, steps, _describe, cancellationToken, StartEpoch);
+    }
+
+    private async ValueTask<OpResponse> SubmitWhenEnabledAsync(
+        ObjectId target, IReadOnlyList<ObjectOp> steps, CancellationToken cancellationToken)
+    {
+        await Leases.LeaseClient.WaitUntilEnabledAsync(_objecter, DescribeObject(target.Name), cancellationToken).NoContext();
+        return await _objecter.SubmitAsync(_pool, target, steps, _describe, cancellationToken, StartEpoch).NoContext();
     }
 
     private string DescribeObject(string name) =>

@@ -5,14 +5,14 @@ namespace Cairn.Client;
 /// <summary>Data that was read, in a pooled buffer. The caller owns the buffer and must dispose it after using the data.</summary>
 public sealed class ReadBuffer : IDisposable
 {
-    private PooledBuffer? _payload;
+    private IDisposable? _payload;
     private readonly ReadOnlyMemory<byte> _data;
 
-    internal ReadBuffer(PooledBuffer payload, ReadOnlyMemory<byte> data)
-    {
-        _payload = payload;
-        _data = data;
-    }
+    /// <summary>Wraps data that is not pooled. Intended for tests of applications.</summary>
+    /// <param name="data">The data.</param>
+    public ReadBuffer(ReadOnlyMemory<byte> data) => (_payload, _data) = (Stream.Null, data);
+
+    internal ReadBuffer(PooledBuffer payload, ReadOnlyMemory<byte> data) => (_payload, _data) = (payload, data);
 
     /// <summary>The data. It is valid until this buffer is disposed.</summary>
     public ReadOnlyMemory<byte> Memory => _payload is null ? throw new ObjectDisposedException(nameof(ReadBuffer)) : _data;

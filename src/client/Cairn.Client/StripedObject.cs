@@ -13,13 +13,14 @@ namespace Cairn.Client;
 /// <remarks>
 /// A striped object is replaced atomically: the new stripe units are written alongside the old ones, a single operation switches the first
 /// underlying object to them, and then the old ones are removed. A concurrent reader gets either the old data or an error stating that it
-/// has changed, never a mixture. If two clients write concurrently, one of them wins completely. This class also reads, replaces and
-/// removes plain objects written by any client. A <see cref="PoolContext"/> throws <see cref="StripedFileException"/> rather than treat the
-/// first stripe unit as the entire object.
+/// has changed, never a mixture. If two clients write concurrently, one of them wins completely. Writes at an offset, appends and
+/// truncations take turns under a lock, and change the data in place. The cluster removes whatever a writer that dies leaves behind. This
+/// class also handles plain objects written by any client. A <see cref="PoolContext"/> throws <see cref="StripedFileException"/> rather
+/// than treat the first stripe unit as the entire object.
 /// </remarks>
 /// <param name="pool">The pool and namespace of the object.</param>
 /// <param name="name">The object name: at most 2022 bytes of UTF-8, in a namespace of at most 248 bytes.</param>
-public sealed class StripedObject(PoolContext pool, string name)
+public sealed class StripedObject(PoolContext pool, string name) : IStripedObject
 {
     /// <summary>Ceph's default object size: large enough for efficient disk I/O, and small enough to distribute well.</summary>
     public const int ObjectSize = StripedObjectFormat.StripeUnitBytes;
@@ -32,6 +33,9 @@ public sealed class StripedObject(PoolContext pool, string name)
     private static readonly IReadOnlyDictionary<string, byte[]> NoXattrs = new Dictionary<string, byte[]>();
 
     private readonly PoolContext _stripes = pool.WithNamespace(StripeNamespace.GetName(pool.Namespace));
+
+    /// <summary>Its asynchronous waiters are served in order.</summary>
+    private readonly SemaphoreSlim _turn = new(1);
 
     /// <summary>The object name.</summary>
     public string Name => name;
@@ -60,15 +64,72 @@ public sealed class StripedObject(PoolContext pool, string name)
     {
         ArgumentNullException.ThrowIfNull(source);
         ValidateName();
-        if (xattrs?.ContainsKey(StripeLayout.Xattr) == true)
+        foreach (string xattr in xattrs?.Keys ?? [])
         {
-            throw new CairnException(
-                CairnStatus.InvalidArgument,
-                $"cannot set the xattr '{StripeLayout.Xattr}' on '{name}': this xattr is reserved for the layout of striped objects");
+            StripeLayout.RequireOtherXattr(xattr, name);
         }
 
-        StripedWriter writer = new(pool, _stripes, name, PlainBytesMax, progress);
-        return await WriteAndCleanUpAsync(writer, source, xattrs ?? NoXattrs, cancellationToken).NoContext();
+        return await new StripedWriter(pool, name, PlainBytesMax, progress).WriteAsync(source, xattrs ?? NoXattrs, cancellationToken)
+            .NoContext();
+    }
+
+    /// <summary>Writes at an offset, creating and growing the object as needed. Any gap reads as zeros.</summary>
+    /// <param name="offset">The offset of the first byte, up to 1 TiB beyond the end.</param>
+    /// <param name="data">The data.</param>
+    /// <param name="cancellationToken">Cancels the write.</param>
+    /// <returns>The object's new size.</returns>
+    /// <remarks>
+    /// Existing data is overwritten atomically only within each stripe unit, so a failure or a concurrent reader can see part of a write.
+    /// </remarks>
+    /// <exception cref="LockLostException">This client was out of contact for over 30 seconds, and another has taken over.</exception>
+    public Task<long> WriteAsync(long offset, ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(offset);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(offset, long.MaxValue - data.Length);
+        return EditAsync(offset, data, null, cancellationToken);
+    }
+
+    /// <summary>Appends data atomically, creating the object if necessary. Concurrent appends are applied one after the other.</summary>
+    /// <param name="data">The data.</param>
+    /// <param name="cancellationToken">Cancels the wait. The data may still be appended.</param>
+    /// <returns>The object's new size, which is where the data ends.</returns>
+    /// <inheritdoc cref="WriteAsync" path="/exception"/>
+    public Task<long> AppendAsync(ReadOnlyMemory<byte> data, CancellationToken cancellationToken = default) =>
+        EditAsync(null, data, null, cancellationToken);
+
+    /// <summary>Sets the object's size atomically. An added part reads as zeros.</summary>
+    /// <param name="size">The new size, up to 1 TiB beyond the end.</param>
+    /// <param name="cancellationToken">Cancels the wait. The size may still change.</param>
+    /// <returns>A task that completes when the size has changed.</returns>
+    /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
+    public Task TruncateAsync(long size, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(size);
+        return EditAsync(null, default, size, cancellationToken);
+    }
+
+    /// <summary>Opens the object for writing in place. To replace it atomically, use <see cref="UploadAsync"/>.</summary>
+    /// <param name="mode">The same as for a file.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>
+    /// A stream that buffers up to 16 MiB. Data is durable once it has been flushed or the stream is disposed. Seeking flushes it
+    /// synchronously. With <see cref="FileMode.Append"/>, it cannot seek, and each flush is one <see cref="AppendAsync"/>.
+    /// </returns>
+    /// <exception cref="ObjectNotFoundException">The mode requires the object to exist.</exception>
+    /// <exception cref="ObjectExistsException">The mode requires the object not to exist.</exception>
+    public async Task<Stream> OpenWriteAsync(FileMode mode = FileMode.OpenOrCreate, CancellationToken cancellationToken = default)
+    {
+        ValidateName();
+        await (mode switch
+        {
+            FileMode.Create => UploadAsync(Stream.Null, cancellationToken: cancellationToken),
+            FileMode.Truncate => TruncateAsync(0, cancellationToken),
+            FileMode.Open => Task.CompletedTask,
+            FileMode.CreateNew or FileMode.OpenOrCreate or FileMode.Append =>
+                pool.CreateAsync(name, exclusive: mode == FileMode.CreateNew, cancellationToken),
+            _ => throw new ArgumentOutOfRangeException(nameof(mode)),
+        }).NoContext();
+        return new StripedWriteStream(this, (await StatAsync(cancellationToken).NoContext()).Size, mode == FileMode.Append);
     }
 
     /// <summary>Downloads the entire object to a stream.</summary>
@@ -83,7 +144,7 @@ public sealed class StripedObject(PoolContext pool, string name)
         ArgumentNullException.ThrowIfNull(destination);
         OperationResult head = await pool.OperateAsync(
             name, new ObjectOperation().Stat().GetXattrs().Read(0, ObjectSize), cancellationToken).NoContext();
-        StripedInfo info = BuildInfo(head, out StripeLayout? layout);
+        StripedInfo info = Describe(name, head, out StripeLayout? layout);
         ReadOnlyMemory<byte> first = head.Steps[2].Data;
         if (layout is not null && head.Steps[0].Info!.Value.Size is var length && length != layout.GetUnitLength(0))
         {
@@ -103,15 +164,15 @@ public sealed class StripedObject(PoolContext pool, string name)
     /// <summary>Opens the object for random access, to read parts of a large one.</summary>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <returns>
-    /// A seekable stream of the current version. Once that version is replaced or removed, further reads fail with a
-    /// <see cref="CairnException"/>.
+    /// A seekable stream of the current version and size. Once that version is replaced or removed, further reads fail with a
+    /// <see cref="CairnException"/>. They also fail after any change to a plain object, but can see in-place changes to a striped one.
     /// </returns>
     /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
     public async Task<Stream> OpenReadAsync(CancellationToken cancellationToken = default)
     {
         OperationResult head = await pool.OperateAsync(
             name, new ObjectOperation().Stat().GetXattrs(), cancellationToken).NoContext();
-        StripedInfo info = BuildInfo(head, out StripeLayout? layout);
+        StripedInfo info = Describe(name, head, out StripeLayout? layout);
         return new StripedReadStream(new StripedObjectReader(pool, _stripes, name, info, layout));
     }
 
@@ -123,40 +184,35 @@ public sealed class StripedObject(PoolContext pool, string name)
     {
         OperationResult head = await pool.OperateAsync(name, new ObjectOperation().Stat().GetXattrs(), cancellationToken)
             .NoContext();
-        return BuildInfo(head, out _);
+        return Describe(name, head, out _);
     }
 
     /// <summary>Removes the striped object and all its underlying objects.</summary>
-    /// <param name="cancellationToken">
-    /// Cancels the removal. Some underlying objects may already have been removed, so repeat the call to finish.
-    /// </param>
-    /// <returns>A task that completes when all underlying objects have been removed.</returns>
+    /// <param name="cancellationToken">Cancels the wait. The object may still be removed.</param>
+    /// <returns>A task that completes when the object has been removed.</returns>
     /// <exception cref="ObjectNotFoundException">The object does not exist.</exception>
     public async Task RemoveAsync(CancellationToken cancellationToken = default)
     {
-        while (true)
+        for (bool isRemoved = false; !isRemoved;)
         {
-            // Remove the first object last, so that a retry after a failure can still find the others through it.
             StripeLayout? layout = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
-            if (layout is not null)
-            {
-                await StripedWriter.RemoveUnitsAsync(_stripes, name, layout, null, cancellationToken).NoContext();
-            }
-
+            ObjectOperation remove = StripeLayout.AddLayoutAssertion(new ObjectOperation(), layout).Remove();
+            List<StripeIntent> intents =
+                layout is null ? [] : [await StripeIntent.BeginRemovalAsync(pool, name, layout, cancellationToken).NoContext()];
             try
             {
-                await pool.OperateAsync(name, StripeLayout.AddLayoutAssertion(new ObjectOperation(), layout).Remove(), cancellationToken)
-                    .NoContext();
-                return;
+                isRemoved = await StripeIntent.TryCommitAsync(pool, name, remove, intents, cancellationToken).NoContext();
             }
-            catch (ConditionFailedException)
+            finally
             {
-                // The object was replaced in the meantime.
+                await Task.WhenAll(intents.Select(intent => intent.EndAsync(cancellationToken))).NoContext();
             }
+
+            _ = isRemoved ? null : await StatAsync(cancellationToken).NoContext(); // It was replaced, unless this fails.
         }
     }
 
-    /// <summary>Restores the object from a snapshot of its namespace, by rewriting it. If it did not exist then, it is removed.</summary>
+    /// <summary>Restores the data and xattrs, but not the omap, from a snapshot. If the object was absent, it is removed.</summary>
     /// <param name="snapshot">The snapshot number.</param>
     /// <param name="cancellationToken">The same as for <see cref="UploadAsync"/>.</param>
     /// <returns>A task that completes when the object has been restored.</returns>
@@ -168,8 +224,8 @@ public sealed class StripedObject(PoolContext pool, string name)
         {
             StripedInfo info = await snapshotObject.StatAsync(cancellationToken).NoContext();
             using Stream content = await snapshotObject.OpenReadAsync(cancellationToken).NoContext();
-            StripedWriter writer = new(pool, _stripes, name, PlainBytesMax, progress: null) { ReplacesXattrs = true };
-            await WriteAndCleanUpAsync(writer, content, info.Xattrs, cancellationToken).NoContext();
+            StripedWriter writer = new(pool, name, PlainBytesMax, progress: null) { ReplacesXattrs = true };
+            await writer.WriteAsync(content, info.Xattrs, cancellationToken).NoContext();
         }
         catch (ObjectNotFoundException)
         {
@@ -184,27 +240,21 @@ public sealed class StripedObject(PoolContext pool, string name)
         }
     }
 
-    /// <returns>The number of bytes written.</returns>
-    private async Task<long> WriteAndCleanUpAsync(
-        StripedWriter writer, Stream source, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
+    private async Task<long> EditAsync(long? offset, ReadOnlyMemory<byte> data, long? size, CancellationToken cancellationToken)
     {
-        long size;
+        ValidateName();
+        await _turn.WaitAsync(cancellationToken).NoContext();
         try
         {
-            size = await writer.WriteAsync(source, xattrs, cancellationToken).NoContext();
+            return await new StripedEditor(pool, name, Math.Clamp(PlainBytesMax, ObjectSize, PlainBytesLimit))
+            {
+                Offset = offset, Data = data, Size = size,
+            }.RunAsync(cancellationToken).NoContext();
         }
-        catch
+        finally
         {
-            await writer.RemoveWrittenUnitsAsync(cancellationToken.IsCancellationRequested).NoContext();
-            throw;
+            _turn.Release();
         }
-
-        if (writer.Replaced is { } replaced)
-        {
-            await StripedWriter.RemoveUnitsAsync(_stripes, name, replaced, null, cancellationToken).NoContext();
-        }
-
-        return size;
     }
 
     /// <summary>
@@ -227,7 +277,7 @@ public sealed class StripedObject(PoolContext pool, string name)
         }
     }
 
-    private StripedInfo BuildInfo(OperationResult head, out StripeLayout? layout)
+    internal static StripedInfo Describe(string name, OperationResult head, out StripeLayout? layout)
     {
         Dictionary<string, byte[]> xattrs = head.Steps[1].Entries.ToDictionary(v => v.Key, v => v.Value.ToArray(), StringComparer.Ordinal);
         layout = xattrs.Remove(StripeLayout.Xattr, out byte[]? encoded) ? StripeLayout.Decode(encoded, name) : null;

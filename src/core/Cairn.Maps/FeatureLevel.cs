@@ -40,6 +40,9 @@ public static class FeatureLevel
     /// <summary>The monitors store secrets, and the map has the connection mode and the other encryption settings.</summary>
     public const uint Encryption = 14;
 
+    /// <summary>Objects have locks, watches and binary omap keys, and the PG log stores the results of writes.</summary>
+    public const uint ObjectLeases = 15;
+
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = Encryption;
+    public const uint Latest = ObjectLeases;
 }

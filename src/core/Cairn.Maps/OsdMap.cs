@@ -71,6 +71,9 @@ public sealed partial record OsdMap
 
     public double BackfillfullRatio { get; init; } = 0.90;
 
+    /// <summary>Whether all OSDs support <see cref="FeatureLevel.ObjectLeases"/>.</summary>
+    public bool HasObjectLeases => Revocations.RequiredOsdLevel >= FeatureLevel.ObjectLeases;
+
     public OsdState? GetOsd(OsdId id) => id.Value >= 0 && id.Value < Osds.Length ? Osds[id.Value] : null;
 
     public bool IsUp(OsdId id) => GetOsd(id) is { Up: true };

@@ -42,6 +42,30 @@ public static class ObjectLimits
     /// </summary>
     public const int MaxSteps = 1024;
 
+    /// <summary>The maximum size of an object's locks and watches, which fit in a WAL record together with its xattrs.</summary>
+    public const int MaxLeaseBytes = 24 << 10;
+
+    /// <summary>The maximum number of locks and watches on one object.</summary>
+    public const int MaxLeases = 256;
+
+    /// <summary>The maximum size of a lock's name, tag or description, in UTF-8 bytes.</summary>
+    public const int MaxLeaseTextBytes = 100;
+
+    public const int MinLeaseMs = 1000;
+
+    public const int MaxLeaseMs = 86_400_000;
+
+    public const int MaxNotifyBytes = 64 << 10;
+
+    /// <summary>The maximum size of one watcher's reply. The primary reserves this much for each watcher during a notification.</summary>
+    public const int MaxNotifyReplyBytes = 4 << 10;
+
+    /// <summary>The maximum number of bytes that the write-same steps of one operation produce in the primary's memory.</summary>
+    public const int MaxWriteSameBytes = 16 << 20;
+
+    /// <summary>The hidden xattr that stores the locks and watches.</summary>
+    public const string LeaseXattr = "\0leases";
+
     /// <summary>The maximum size of the data, xattrs and omap values in one message.</summary>
     public const int MaxMessageBytes = 192 << 20;
 

@@ -5,7 +5,7 @@ namespace Cairn.Objects;
 /// </summary>
 /// <remarks>
 /// UTF-16 ordinal order differs only when a surrogate is compared with a code unit above the surrogate range, so the two ranges are
-/// swapped.
+/// swapped. An unpaired surrogate is a byte of a binary key (see <see cref="OmapKeyEncoding"/>).
 /// </remarks>
 public sealed class Utf8Order : IComparer<string>
 {
@@ -17,6 +17,8 @@ public sealed class Utf8Order : IComparer<string>
         int common = a.CommonPrefixLength(b);
         return common == a.Length || common == b.Length
             ? a.Length.CompareTo(b.Length)
+            : (char.IsLowSurrogate(a[common]) || char.IsLowSurrogate(b[common])) && (common == 0 || !char.IsHighSurrogate(a[common - 1]))
+            ? OmapKeyEncoding.GetBytes(a[common..]).AsSpan().SequenceCompareTo(OmapKeyEncoding.GetBytes(b[common..]))
             : GetRank(a[common]).CompareTo(GetRank(b[common]));
     }
 

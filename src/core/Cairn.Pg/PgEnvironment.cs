@@ -18,6 +18,8 @@ public sealed record PgEnvironment(OsdId Whoami, IObjectCatalog Catalog, PgMappe
     /// </summary>
     public PgOptions Options { get; set; } = Options;
 
+    public LeaseBudget LeaseBudget { get; } = new();
+
     /// <summary>Returns roughly how many PGs the OSD has. They share the memory budget for logs.</summary>
     public Func<int> PgCount { get; init; } = static () => 1;
 

@@ -1,4 +1,4 @@
-using Cairn.Pg.Ops;
+using Cairn.Objects.Operations;
 using Cairn.Pg.Scrub;
 
 namespace Cairn.Pg;

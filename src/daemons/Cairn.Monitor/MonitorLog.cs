@@ -109,6 +109,12 @@ internal static partial class MonitorLog
         + "because it then contains changes that they have lost")]
     public static partial void StateReset(ILogger logger, string leader, string backupPath);
 
+    [LoggerMessage(2036, LogLevel.Information, "removed what the writer of '{Intent}' had left unfinished in pool '{Pool}'")]
+    public static partial void StripesRemoved(ILogger logger, string intent, string pool);
+
+    [LoggerMessage(2037, LogLevel.Warning, "cannot remove abandoned stripe units from {Place}; trying again later: {Error}")]
+    public static partial void StripeCleanupFailed(ILogger logger, string place, string error);
+
     [LoggerMessage(2033, LogLevel.Information, "fetched the cluster state at entry {Index} from mon.{Leader}; waiting to join the quorum")]
     public static partial void StateFetched(ILogger logger, string leader, long index);
 }

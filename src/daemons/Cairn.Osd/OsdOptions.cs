@@ -1,6 +1,7 @@
 using System.Net;
 using Cairn.Configuration;
 using Cairn.Maps;
+using Cairn.Objects.Operations;
 using Cairn.Osd.Scheduling;
 using Cairn.Osd.Tracing;
 using Cairn.Pg;

@@ -15,6 +15,9 @@ public sealed class TimeoutSource : CancellationTokenSource
     /// <summary>Replaces the timeout. Cancellation runs on a timer, never in this call.</summary>
     public void Restart(TimeSpan timeout) => CancelAfter(timeout);
 
+    /// <summary>Stops following the linked token, so that it no longer refers to this source.</summary>
+    public void Unlink() => _link.Unregister();
+
     protected override void Dispose(bool disposing)
     {
         _link.Dispose();

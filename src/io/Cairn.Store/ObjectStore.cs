@@ -193,8 +193,8 @@ public sealed class ObjectStore : IObjectStore
 
     public byte[]? GetOmap(PgId pg, ObjectId id, string key) => View.GetOmap(pg, id, key);
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> GetOmapRange(PgId pg, ObjectId id, string? after, int max) =>
-        View.GetOmapRange(pg, id, after, max);
+    public IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max) =>
+        View.ListOmap(pg, id, range, max);
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) => View.ListObjects(pg, after, max);
 

@@ -43,7 +43,7 @@ internal sealed class FlatCatalog : IObjectCatalog
 
     public byte[]? GetOmap(PgId pg, ObjectId id, string key) => null;
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> GetOmapRange(PgId pg, ObjectId id, string? after, int max) => [];
+    public IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max) => [];
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) => [];
 

@@ -151,6 +151,17 @@ public class StripedObjectTests
         CairnException e = await Assert.ThrowsAsync<CairnException>(() => copy.UploadAsync(file, xattrs));
         Assert.Equal(CairnStatus.InvalidArgument, e.Status);
         Assert.Equal(2, cluster.Objects.Count);
+        await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.RemoveXattrAsync("a", "striper.layout"));
+        await Assert.ThrowsAsync<CairnException>(() => cluster.Pool.SetXattrAsync("b", "striper.layout", xattrs["striper.layout"]));
+    }
+
+    [Fact]
+    public async Task Appends_that_are_not_awaited_are_applied_in_order()
+    {
+        await using FakeCluster cluster = new();
+        (StripedObject striped, byte[] expected) = (new(cluster.Pool, "file"), Bytes(40, 1));
+        await Task.WhenAll(expected.Select(b => striped.AppendAsync(new[] { b })));
+        Assert.Equal(expected, await cluster.Pool.ReadAsync("file"));
     }
 
     [Fact]

@@ -34,6 +34,12 @@ public class FrameCodecTests
             null, 3, "", 0, ObjectId.Head),
         new ListChangedObjectsOp(new ObjectId(3, "n", "m"), 3, "n", 5, 1UL << 63), new ListChangedExtentsOp(0, 1, 2), new RollbackOp(9),
         new PauseOp(["", "n"]), new ResumeOp(["n"], new Eversion(new Epoch(4), 9)),
+        new WriteSameOp(1, 6, new byte[3]), new ChecksumOp(ChecksumKind.XxHash64, 1, 2, 3, ulong.MaxValue), new OmapAddOp("k", -5),
+        new OmapGetRangeOp("a", 7) { Prefix = "p", IsReverse = true, KeysOnly = true }, new OmapRemoveRangeOp("", null),
+        new OmapRemoveRangeOp("a", "b"), new AcquireLeaseOp(new() { Id = 3, Name = "n" }), new ReleaseLeaseOp(3, IsBreak: true),
+        new RenewLockOp(3), new AssertLockOp(3), new ListLeasesOp(), new NotifyOp(new byte[2], 30),
+        new PollWatchOp(3, new Eversion(new Epoch(4), 9), 5, Entries), new ReadClockOp(), new AssertBeforeOp(new Eversion(new Epoch(4), 9)),
+        new ListIntentsOp(new ObjectId(3, "n", "m")),
     ];
 
     [Theory]

@@ -3,6 +3,7 @@ using Cairn.Maps;
 using Cairn.Maps.History;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;

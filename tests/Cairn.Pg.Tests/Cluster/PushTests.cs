@@ -2,6 +2,7 @@ using System.Text;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Objects.Transactions;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Tests.Cluster;

@@ -230,6 +230,8 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
             case DropClientOp drop:
                 cluster.Drops.Add(drop);
                 break;
+            case ParkClientOp:
+                break;
             case RequestUpThru request:
                 cluster.RequestUpThru(Id, request.Epoch);
                 break;

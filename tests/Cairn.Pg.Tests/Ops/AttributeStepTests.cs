@@ -90,6 +90,8 @@ public sealed class AttributeStepTests
         Assert.Equal(["b", "c"], second.Values.Select(static v => v.Key));
         Assert.True(second.More);
         Assert.False(pg.MustRun(new OmapGetRangeOp("c", 10))[0].More);
+        Assert.Single(pg.MustRun(new OmapGetRangeOp(null, 10) { KeysOnly = true })[0].Values); // The values are read too.
+        Assert.Equal(OpStatus.TooLarge, pg.Run(new OmapRemoveRangeOp("", null)).Status);
     }
 
     [Fact]

@@ -20,14 +20,16 @@ public sealed class StepTraitsTests
         new CompareXattrOp("x", Comparison.Equal, Bytes("1")),
         new OmapSetOp([new("k", Bytes("2"))]), new OmapRemoveKeysOp(["k"]), new OmapClearOp(),
         new OmapGetKeysOp(["k"]), new OmapGetRangeOp(null, 1), new OmapCompareOp("k", Comparison.Equal, Bytes("1")),
+        new WriteSameOp(0, 2, Bytes("x")), new ChecksumOp(ChecksumKind.Crc32C, 0, 0, 0, 0), new OmapRemoveRangeOp("", null),
+        new OmapAddOp("n", 1),
     ];
 
     /// <summary>Steps that need a PG, or an object with snapshots.</summary>
     private static readonly Type[] TestedElsewhere =
     [
         typeof(ListObjectsOp), typeof(FindObjectsOp), typeof(ListChangedObjectsOp), typeof(ListChangedExtentsOp), typeof(RollbackOp),
-        typeof(PauseOp),
-        typeof(ResumeOp),
+        typeof(PauseOp), typeof(ResumeOp), typeof(AcquireLeaseOp), typeof(ReleaseLeaseOp), typeof(RenewLockOp), typeof(AssertLockOp),
+        typeof(ListLeasesOp), typeof(PollWatchOp), typeof(NotifyOp), typeof(ReadClockOp), typeof(AssertBeforeOp), typeof(ListIntentsOp),
     ];
 
     [Theory]
@@ -44,7 +46,7 @@ public sealed class StepTraitsTests
         Assert.Equal(OpStatus.Ok, outcome.Status);
         Assert.Equal(outcome.Mutated, step.IsWrite);
         Assert.Equal(!ReferenceEquals(outcome.Results[0], StepResult.Done), step.Traits.HasFlag(StepTraits.ReturnsResult));
-        Assert.Equal(step.Traits.HasFlag(StepTraits.ReturnsResult), step is StatOp || step.ReplyBytes > 0);
+        Assert.Equal(step.Traits.HasFlag(StepTraits.ReturnsResult), step is StatOp or OmapAddOp || step.ReplyBytes > 0);
         Assert.True(outcome.After is null || !step.Traits.HasFlag(StepTraits.FreesSpace));
     }
 

@@ -94,6 +94,8 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
             case DropClientOp s:
                 DropClientOp(simCluster.Requests[(int)s.ConnectionToken], s.MapEpoch);
                 break;
+            case ParkClientOp:
+                break;
             case PersistTransaction s:
                 simOsd.Disk.Submit(s.Collection ?? pg, s.Transaction, () => process.Post(pg, new Persisted(s.Token)));
                 break;

@@ -345,6 +345,11 @@ public sealed partial class SimMonitor : INetworkNode
         TrimMaps();
         EvaluateVolumes();
         EvaluateFailures();
+        if (_simCluster.Options.HasObjectLeases && OsdFeatureLevelDetector.FindRequiredLevel(_state, Map) is { } level)
+        {
+            Propose(level);
+        }
+
         foreach (OsdMarkOut verdict in AutoOutPolicy.Evaluate(_state, _liveness, ClockMs, leaderForMs: long.MaxValue))
         {
             Propose(new Change { OsdMarkOut = verdict });

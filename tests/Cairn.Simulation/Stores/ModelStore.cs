@@ -174,11 +174,10 @@ public sealed class ModelStore : IObjectCatalog
 
     public byte[]? GetOmap(PgId pg, ObjectId id, string key) => Find(pg, id)?.Omap.GetValueOrDefault(key);
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> GetOmapRange(PgId pg, ObjectId id, string? after, int max) =>
-        [
-            .. (Find(pg, id)?.Omap ?? ModelObject.Empty.Omap)
-                .SkipWhile(e => after is not null && Utf8Order.Instance.Compare(e.Key, after) <= 0).Take(max),
-        ];
+    public IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max) =>
+        (Find(pg, id)?.Omap ?? ModelObject.Empty.Omap).Where(e => range.Contains(e.Key)) is var entries && range.IsReverse
+            ? [.. entries.Reverse().Take(max)]
+            : [.. entries.Take(max)];
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) =>
         [.. (Content.GetValueOrDefault(pg) ?? ModelCollection.Empty).Objects

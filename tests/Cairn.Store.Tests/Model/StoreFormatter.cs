@@ -55,7 +55,7 @@ internal static class StoreFormatter
 
     private static IEnumerable<KeyValuePair<string, byte[]>> ListOmap(StoreView store, PgId pg, ObjectId id)
     {
-        for (string? after = null; store.GetOmapRange(pg, id, after, 2) is [.., var last] page; after = last.Key)
+        for (OmapRange rest = new("", null); store.ListOmap(pg, id, rest, 2) is [.., var last] page; rest = rest.After(last.Key))
         {
             Assert.Equal(last.Value, store.GetOmap(pg, id, last.Key));
             foreach (KeyValuePair<string, byte[]> entry in page)

@@ -22,10 +22,10 @@ internal static class LogCommands
             }));
 
     public static Command Watch => Define(
-        "watch", "Show cluster events as they happen, until interrupted.",
-        Value<uint>("--last -n", "Number of recent events to show before streaming new ones.").Default(10),
-        (cli, last) => RunUntilInterruptedAsync(cli, true, () => cli.Admin.Cluster.WatchAsync(
-            e => cli.Show(e, static e => [$"{FormatTimestamp(e.UnixMs)} {FormatSeverity(e.Severity)} {e.Message}"]), last, cli.Token)));
+        "watch", "Show cluster events as they happen, or the notifications of an object, until interrupted.",
+        Value<uint>("--last -n", "Number of recent events to show before streaming new ones.").Default(10), LeaseCommands.Watch,
+        (cli, last, watchObject) => RunUntilInterruptedAsync(cli, true, watchObject ?? (() => cli.Admin.Cluster.WatchAsync(
+            e => cli.Show(e, static e => [$"{FormatTimestamp(e.UnixMs)} {FormatSeverity(e.Severity)} {e.Message}"]), last, cli.Token))));
 
     public static Command Crash => Group(
         "crash", "Manage daemon crash reports.",

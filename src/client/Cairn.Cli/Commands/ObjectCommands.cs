@@ -112,7 +112,7 @@ internal static class ObjectCommands
     private static Parameter<int> InFlight => Integer("--in-flight", "Number of files to process concurrently.", 24, 1, 256);
 
     /// <summary>Creates the options that select a pool. Their value opens it.</summary>
-    private static Parameter<Func<Task<FileTransfer>>> Pool(Parameter<string>? prefix, Parameter<int>? inFlight)
+    public static Parameter<Func<Task<FileTransfer>>> Pool(Parameter<string>? prefix, Parameter<int>? inFlight)
     {
         var (pool, nspace) = (Text("--pool -p", "Pool name.").Required(), Text("--namespace -N", "Namespace within the pool.").Default(""));
         return Combine<Func<Task<FileTransfer>>>([.. new Parameter?[] { pool, nspace, prefix, inFlight }.OfType<Parameter>()],

@@ -28,7 +28,7 @@ internal static class CommandFactory
                 }
 
                 await run(cli);
-                return cli.HasFailed ? ExitCode.Failed : ExitCode.Success;
+                return cli.HasFailed ? ExitCode.Failed : cli.ExitStatus;
             }
             catch (Exception e)
             {

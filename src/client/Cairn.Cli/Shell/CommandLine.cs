@@ -67,6 +67,7 @@ internal static class CommandLine
             LogCommands.Watch, LogCommands.Log, LogCommands.Crash, StatusCommands.Top, StatusCommands.SupportBundle,
             OsdCommands.Create(), HostCommands.Create(), OperationCommands.Create(), PoolCommands.Create(), VolumeCommands.Create(),
             PgCommands.Create(), ObjectCommands.Put, ObjectCommands.Get, ObjectCommands.List, ObjectCommands.Stat, ObjectCommands.Remove(),
+            LeaseCommands.Notify, LeaseCommands.Lock,
             PgCommands.Scrub, StatusCommands.Wait, CrushFileCommands.Create(), BalancerCommands.Create(), BenchCommands.Create(),
             ConfigCommands.Create(), AuthCommands.Create(), EncryptionCommands.Create(), EncryptionCommands.CreateSecret(),
             DevCommands.Create(),

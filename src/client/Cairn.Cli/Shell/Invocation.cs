@@ -34,6 +34,9 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
     /// <summary>Whether the command exits with a failure although it has printed a result.</summary>
     public bool HasFailed { get; set; }
 
+    /// <summary>The exit status of a program that the command has run.</summary>
+    public int ExitStatus { get; set; } = ExitCode.Success;
+
     /// <summary>The file given with --conf, if any.</summary>
     public string? ConfOption => parsed.GetValue(GlobalOptions.Conf) is { } path ? KernelPath.ResolveParents(path) : null;
 

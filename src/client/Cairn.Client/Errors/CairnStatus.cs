@@ -68,6 +68,12 @@ public enum CairnStatus
     /// <summary>The snapshot does not exist or has been removed.</summary>
     NoSuchSnapshot = 21,
 
+    /// <summary>Another holder has a conflicting lock on the object.</summary>
+    Locked = 22,
+
+    /// <summary>The lock or watch has expired, or was released or broken, or its object was removed. Nothing was changed.</summary>
+    LeaseLost = 23,
+
     /// <summary>No monitor is reachable, or the monitors have no quorum.</summary>
     Unreachable = 100,
 

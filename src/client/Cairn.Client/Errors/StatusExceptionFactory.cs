@@ -34,6 +34,8 @@ internal static class StatusExceptionFactory
                 + "or 'cairn get', 'cairn put' or 'cairn rm'"),
             OpStatus.NoSuchSnapshot => new SnapshotNotFoundException($"snapshot not found: {subject}{detail}"),
             OpStatus.Fenced => new FencedException($"cannot write {subject}{detail}"),
+            OpStatus.Locked => new CairnException(status, $"cannot lock {subject}{detail}"),
+            OpStatus.LeaseLost => new LockLostException($"the lock on {subject} is not held{detail}"),
             _ => new CairnException(status, $"{subject}: {status}{detail}"),
         };
     }
@@ -61,6 +63,8 @@ internal static class StatusExceptionFactory
         CairnStatus.Striped => ErrorCode.StripedObject,
         CairnStatus.Fenced => ErrorCode.VolumeFenced,
         CairnStatus.NoSuchSnapshot => ErrorCode.SnapshotNotFound,
+        CairnStatus.Locked => ErrorCode.ObjectLocked,
+        CairnStatus.LeaseLost => ErrorCode.LeaseLost,
         CairnStatus.Unreachable => ErrorCode.MonitorUnreachable,
         CairnStatus.Misconfigured => ErrorCode.OptionInvalid,
         CairnStatus.Refused => ErrorCode.Refused,

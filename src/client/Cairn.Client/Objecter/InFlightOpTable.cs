@@ -49,7 +49,7 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
         op.Sequence = _nextSequence++;
         // Queue behind earlier operations even if there is capacity. Pause and resume bypass the queue, because the budget may be used up
         // by writes that are waiting for the pause to end.
-        if ((_waiting.Count > 0 || !HasCapacity(op)) && op.Steps is not [PauseOp or ResumeOp])
+        if ((_waiting.Count > 0 || !HasCapacity(op)) && op.Steps is not [PauseOp or ResumeOp] && !op.KeepsAlive)
         {
             op.QueueNode = _waiting.AddLast(op);
             return false;
@@ -79,7 +79,7 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
         op.Cancellation.Unregister();
         if (_inFlight.Remove(op.Sequence))
         {
-            Volatile.Write(ref _count, _count - 1);
+            Volatile.Write(ref _count, _count - (op.KeepsAlive ? 0 : 1));
             _bytes -= op.ReservedBytes;
             SmallWrites -= op.IsSmallWrite ? 1 : 0;
         }
@@ -116,7 +116,7 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     {
         op.State = OpState.WaitingForMap;
         op.ReservedBytes = GetReservationBytes(op);
-        Volatile.Write(ref _count, _count + 1);
+        Volatile.Write(ref _count, _count + (op.KeepsAlive ? 0 : 1));
         _bytes += op.ReservedBytes;
         SmallWrites += op.IsSmallWrite ? 1 : 0;
         _inFlight.Add(op.Sequence, op);

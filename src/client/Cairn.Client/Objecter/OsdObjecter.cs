@@ -34,6 +34,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     private readonly StallDetector _stalls;
     private readonly RevocationWatchdog _revocation;
     private readonly ITimer _timer;
+    private readonly IClientEnvironment _environment;
+    private readonly CancellationTokenSource _closing = new();
     private TaskCompletionSource _nextMap = CreateMapSignal();
     private OsdMap? _map;
     private PgTargetCache? _targets;
@@ -42,7 +44,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
     public OsdObjecter(ObjecterOptions options, IClientEnvironment environment, ILogger logger)
     {
-        _options = options;
+        (_options, _environment) = (options, environment);
         _ops = new InFlightOpTable(options);
         _sessions = new SessionTable(this, environment, logger);
         _batcher = new SendBatcher(_lock, environment, _ops);
@@ -64,10 +66,15 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     /// <summary>The latest map, or null until the first one arrives.</summary>
     public OsdMap? Map => Volatile.Read(ref _map);
 
+    /// <summary>Canceled when the client is disposed.</summary>
+    public CancellationToken Closing => _closing.Token;
+
     public int InFlightCount => _ops.Count;
 
     /// <summary>The number of operations that have been waiting for 30 seconds or longer.</summary>
     public int StalledCount => _stalls.StalledCount;
+
+    public ulong NextRandom() => _environment.NextRandom();
 
     /// <summary>Submits an operation on an object.</summary>
     /// <param name="describe">Describes the operation's target, for exception messages.</param>
@@ -312,6 +319,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
 
         await _timer.DisposeAsync().NoContext();
+        await _closing.CancelNoContext();
         Task closed = _sessions.CloseAsync(connections);
         FailAll(pending, static _ => new ObjectDisposedException(nameof(CairnClient)));
         await closed.NoContext();
@@ -463,7 +471,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             long now = Time.GetMonotonicMs();
             if (_options.OpTimeout > TimeSpan.Zero)
             {
-                foreach (PendingOp op in _ops.All.Where(o => now - o.SubmittedMs >= _options.OpTimeout.TotalMilliseconds).ToList())
+                foreach (PendingOp op in _ops.All
+                    .Where(o => now - o.SubmittedMs >= _options.OpTimeout.TotalMilliseconds && !o.KeepsAlive).ToList())
                 {
                     timedOut.Add((op, DescribeWaitReason(op)));
                     _ops.Abandon(op);

@@ -36,10 +36,10 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
         {
             PayloadBytes += steps[i].PayloadBytes;
             ReplyBytes += steps[i].ReplyBytes;
-            IsWrite |= steps[i].IsWrite;
+            Traits |= steps[i].Traits;
         }
 
-        _span = ClientTracer.StartSpan(this);
+        _span = KeepsAlive ? null : ClientTracer.StartSpan(this);
     }
 
     public long Pool { get; }
@@ -54,7 +54,13 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
 
     public IReadOnlyList<ObjectOp> Steps { get; }
 
-    public bool IsWrite { get; }
+    /// <summary>The traits that any of its steps has.</summary>
+    public StepTraits Traits { get; }
+
+    public bool IsWrite => (Traits & StepTraits.Writes) != 0;
+
+    /// <summary>Whether it renews a lease. It then does not count against the budget, and has no timeout.</summary>
+    public bool KeepsAlive => (Traits & StepTraits.KeepsAlive) != 0;
 
     /// <summary>Whether the operation accesses a volume's data, or queries which of a volume's objects exist.</summary>
     public bool IsVolumeOp =>

@@ -14,26 +14,35 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
     /// <summary>Lists objects PG by PG, one page at a time.</summary>
     /// <param name="createStep">Creates the step that requests the page after a given object.</param>
     public async IAsyncEnumerable<ObjectId> ListAsync(
-        Func<ObjectId?, ObjectOp> createStep, [EnumeratorCancellation] CancellationToken cancellationToken)
+        ListPosition position, Func<ObjectId?, ObjectOp> createStep, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        // Reread the PG count on each iteration: the children of a split come after their parents.
-        for (uint seed = 0; seed < GetPgCount(); seed++)
+        while (!position.IsAtEnd)
         {
-            ObjectId? after = null;
-            bool more;
-            do
+            PgId pg = position.GetPg(GetPool());
+            StepResult page = await ListPageAsync(pg, createStep(position.GetCursor(pool.Id)), cancellationToken).NoContext();
+            foreach (ObjectId found in page.Objects.TakeWhile(id => id.SortHash < position.To))
             {
-                StepResult page = await ListPageAsync(new PgId(pool.Id, seed), createStep(after), cancellationToken).NoContext();
+                yield return found;
+            }
+
+            position = position.Advance(page, pg, GetPool());
+        }
+    }
+
+    /// <summary>Lists the pool's intents. One that moves to another PG in the meantime may be skipped.</summary>
+    public async IAsyncEnumerable<ObjectId> ListIntentsAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        for (uint seed = 0; seed < GetPool().PgNum; seed++)
+        {
+            PgId pg = new(pool.Id, seed);
+            for (StepResult? page = null; page is null or { More: true };)
+            {
+                page = await ListPageAsync(pg, new ListIntentsOp(page?.ListedTo), cancellationToken).NoContext();
                 foreach (ObjectId found in page.Objects)
                 {
                     yield return found;
-                    after = found;
                 }
-
-                more = page.More && (page.ListedTo is not null || page.Objects.Count > 0);
-                after = page.ListedTo ?? after;
             }
-            while (more);
         }
     }
 
@@ -65,7 +74,7 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
                 timedOut = true;
             }
 
-            if (GetPgCount() == pgs.Length)
+            if (GetPool().PgNum == pgs.Length)
             {
                 return (exists, timedOut);
             }
@@ -110,6 +119,5 @@ internal sealed class PoolScanner(OsdObjecter objecter, PoolHandle pool, string 
         return response.Reply.Results[0];
     }
 
-    private uint GetPgCount() =>
-        pool.Find(objecter.Map!)?.PgNum ?? throw new PoolNotFoundException($"pool '{pool.Name}' no longer exists");
+    private Pool GetPool() => pool.Find(objecter.Map!) ?? throw new PoolNotFoundException($"pool '{pool.Name}' no longer exists");
 }

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Objects.Operations;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Client.Objecter;
@@ -29,7 +30,8 @@ internal sealed class StallDetector(ILogger logger)
         }
 
         _lastCheckMs = nowMs;
-        List<PendingOp> stalled = [.. ops.Where(op => nowMs - op.SubmittedMs >= StalledAfterMs)];
+        List<PendingOp> stalled =
+            [.. ops.Where(op => nowMs - op.SubmittedMs >= StalledAfterMs && !op.Traits.HasFlag(StepTraits.WaitsForClients))];
         Volatile.Write(ref _stalled, stalled.Count);
 
         // Operations that are only queued behind this client's other operations have no PG yet, and need no warning.

@@ -26,8 +26,8 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
 
     public int GetUnitLength(int index) => (int)Math.Min(ObjectSize, Size - ((long)index * ObjectSize));
 
-    public string GetUnitObjectName(string name, int index) =>
-        string.Create(CultureInfo.InvariantCulture, $"{name}.{Generation:x16}.{index:x8}");
+    public static string GetUnitObjectName(string name, ulong generation, int index) =>
+        string.Create(CultureInfo.InvariantCulture, $"{name}.{generation:x16}.{index:x8}");
 
     public byte[] Encode() =>
         Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{Version} {Size} {ObjectSize} {Generation:x16}"));
@@ -45,6 +45,13 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
             return null;
         }
     }
+
+    /// <summary>Without its layout, a striped object would be cut off. Only a compound operation can change it.</summary>
+    public static string RequireOtherXattr(string xattr, string name) => (xattr ?? throw new ArgumentNullException(nameof(xattr))) != Xattr
+        ? xattr
+        : throw new CairnException(
+            CairnStatus.InvalidArgument,
+            $"cannot change the xattr '{Xattr}' of '{name}': it is reserved for the layout of striped objects");
 
     /// <summary>Adds a step that fails the operation with <see cref="ConditionFailedException"/> if the layout has changed.</summary>
     public static ObjectOperation AddLayoutAssertion(ObjectOperation operation, StripeLayout? found) =>

@@ -8,6 +8,8 @@ namespace Cairn.Client.Striping;
 /// <param name="layout">The layout, or null for a plain object.</param>
 internal sealed class StripedObjectReader(PoolContext pool, PoolContext stripes, string name, StripedInfo info, StripeLayout? layout)
 {
+    private StripeLayout? _current;
+
     public long Size => info.Size;
 
     /// <summary>The size of each stripe unit except the last. A plain object is also read in units of this size.</summary>
@@ -24,21 +26,37 @@ internal sealed class StripedObjectReader(PoolContext pool, PoolContext stripes,
         }
         catch (CairnException e) when (e is ObjectNotFoundException or ConditionFailedException)
         {
-            throw new CairnException(e.Status, $"'{name}' was changed or removed while it was being read", e)
-            {
-                ErrorCode = ErrorCode.ObjectChanged,
-            };
+            return layout is not null && e is ConditionFailedException && await IsStillPresentAsync(cancellationToken).NoContext()
+                ? await ReadAsync(offset, length, cancellationToken).NoContext()
+                : throw CreateChangedError(e.Status, e);
         }
 
         if (read.Memory.Length != length)
         {
             int found = read.Memory.Length;
             read.Dispose();
+            if (layout is not null && !await IsStillPresentAsync(cancellationToken).NoContext())
+            {
+                throw CreateChangedError(CairnStatus.CompareFailed, null);
+            }
+
             throw new CairnException(
                 CairnStatus.IoError, $"short read from a stripe unit of '{name}': got {found} bytes, expected {length}");
         }
 
         return read;
+    }
+
+    private CairnException CreateChangedError(CairnStatus status, Exception? inner) =>
+        new(status, $"'{name}' was changed or removed while it was being read", inner) { ErrorCode = ErrorCode.ObjectChanged };
+
+    /// <summary>An append changes the layout, but not the data that is being read.</summary>
+    private async Task<bool> IsStillPresentAsync(CancellationToken cancellationToken)
+    {
+        StripeLayout? found = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
+        bool isPresent = found?.Generation == layout!.Generation && found.Size >= Size;
+        _current = isPresent ? found : _current;
+        return isPresent;
     }
 
     private ValueTask<ReadBuffer> ReadCoreAsync(long offset, int length, CancellationToken cancellationToken)
@@ -48,11 +66,13 @@ internal sealed class StripedObjectReader(PoolContext pool, PoolContext stripes,
             return pool.ReadWithGuardAsync(name, new AssertVersionOp(info.Version.ToEversion()), offset, length, cancellationToken);
         }
 
-        // Stripe units after the first are never rewritten. The first one gets a different layout when the object is replaced.
+        // Stripe units after the first belong to one generation. The first one gets a different layout when the object is replaced.
         (long index, long start) = Math.DivRem(offset, StripeUnitBytes);
         return index == 0
             ? pool.ReadWithGuardAsync(
-                name, new CompareXattrOp(StripeLayout.Xattr, Comparison.Equal, layout.Encode()), offset, length, cancellationToken)
-            : stripes.ReadBufferAsync(layout.GetUnitObjectName(name, (int)index), start, length, cancellationToken);
+                name, new CompareXattrOp(StripeLayout.Xattr, Comparison.Equal, (_current ?? layout).Encode()), offset, length,
+                cancellationToken)
+            : stripes.ReadBufferAsync(
+                StripeLayout.GetUnitObjectName(name, layout.Generation, (int)index), start, length, cancellationToken);
     }
 }

@@ -12,10 +12,11 @@ internal sealed class StripedReadStream(StripedObjectReader content) : Stream
     private long _partStart;
     private int _readAheadBytes = MinReadAheadBytes;
     private long _position;
+    private bool _isDisposed;
 
-    public override bool CanRead => true;
+    public override bool CanRead => !_isDisposed;
 
-    public override bool CanSeek => true;
+    public override bool CanSeek => !_isDisposed;
 
     public override bool CanWrite => false;
 
@@ -35,6 +36,7 @@ internal sealed class StripedReadStream(StripedObjectReader content) : Stream
 
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
+        ObjectDisposedException.ThrowIf(_isDisposed, this);
         if (buffer.IsEmpty || _position >= Length)
         {
             return 0;
@@ -77,7 +79,7 @@ internal sealed class StripedReadStream(StripedObjectReader content) : Stream
     protected override void Dispose(bool disposing)
     {
         _part?.Dispose();
-        _part = null;
+        (_part, _isDisposed) = (null, true);
         base.Dispose(disposing);
     }
 

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using System.Security.Cryptography;
 using Cairn.Messaging;
 using Cairn.Objects;
 
@@ -10,20 +9,17 @@ namespace Cairn.Client.Striping;
 /// last, which commits the others.
 /// </summary>
 /// <param name="maxPlainBytes">The maximum size that is written as a single plain object.</param>
-internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, string name, int maxPlainBytes, IProgress<long>? progress)
+internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainBytes, IProgress<long>? progress)
 {
-    private static readonly TimeSpan CleanupTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan AbortTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>The intents of the new generation and of the one that it replaces.</summary>
+    private readonly List<StripeIntent> _intents = [];
 
     // The size is known only at the end, and the names of the underlying objects do not depend on it.
-    private StripeLayout _layout = new(
-        StripedObject.ObjectSize, StripedObject.ObjectSize, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
-
-    // Whether the first object may reference the new stripe units, either now or once an OSD applies the write.
-    private bool _mayBeCommitted;
+    private StripeLayout _layout = new(StripedObject.ObjectSize, StripedObject.ObjectSize, pool.Objecter.NextRandom());
+    private StripeIntent? _replaced;
     private bool _hasFailed;
-
-    /// <summary>The layout of the replaced version, whose stripe units are now obsolete, or null if it was not striped.</summary>
-    public StripeLayout? Replaced { get; private set; }
 
     /// <summary>Whether to remove the xattrs of an earlier version that are not specified again.</summary>
     public bool ReplacesXattrs { get; init; }
@@ -33,6 +29,21 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
     /// <returns>The number of bytes written.</returns>
     public async Task<long> WriteAsync(Stream source, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
     {
+        try
+        {
+            return await WriteCoreAsync(source, xattrs, cancellationToken).NoContext();
+        }
+        finally
+        {
+            foreach (StripeIntent intent in _intents)
+            {
+                await intent.EndAsync(cancellationToken).NoContext();
+            }
+        }
+    }
+
+    private async Task<long> WriteCoreAsync(Stream source, IReadOnlyDictionary<string, byte[]> xattrs, CancellationToken cancellationToken)
+    {
         StripeUnitReader reader = new(source);
         long maxPlain = Math.Min(maxPlainBytes, ObjectLimits.MaxOperationBytes - xattrs.Sum(static x => (long)x.Value.Length));
         List<StripeUnit> start = await ReadLeadingUnitsAsync(reader, maxPlain, cancellationToken).NoContext();
@@ -41,10 +52,13 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
         {
             // If the object cannot be replaced, fail before much data is sent.
             _ = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
-            await WriteUnitsAsync(start.Skip(1), reader, cancellationToken).NoContext();
+            StripeIntent intent = await StripeIntent.BeginIfSupportedAsync(pool, name, _layout.Generation, cancellationToken).NoContext();
+            _intents.Insert(0, intent);
+            await WriteUnitsAsync(intent, start.Skip(1), reader, cancellationToken).NoContext();
             length = _layout.Size;
             start.RemoveRange(1, start.Count - 1);
             await ReplaceFirstObjectAsync(start, xattrs, cancellationToken).NoContext();
+            intent.LastUnit = 0;
         }
 
         // Buffers are returned only after success, because an abandoned operation may still be sent from them.
@@ -110,8 +124,11 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
             return true; // An earlier attempt was applied, but its reply was lost. The retry then failed because it found our own layout.
         }
 
-        _mayBeCommitted = false;
-        Replaced = found ?? Replaced; // If no layout was found, our own earlier attempt may have removed it by writing a plain object.
+        if (found?.Generation != _replaced?.Generation)
+        {
+            await ReplaceIntentAsync(found, cancellationToken).NoContext();
+        }
+
         ObjectOperation operation = StripeLayout.AddLayoutAssertion(new ObjectOperation().WriteFull(content[0].Data), found);
         for (int i = 1; i < content.Count; i++)
         {
@@ -140,20 +157,21 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
             }
         }
 
-        _mayBeCommitted = true;
-        try
+        return await StripeIntent.TryCommitAsync(pool, name, operation, _intents, cancellationToken).NoContext();
+    }
+
+    /// <summary>A writer holds the intent of only one other generation at a time, so writers cannot deadlock.</summary>
+    private async Task ReplaceIntentAsync(StripeLayout? found, CancellationToken cancellationToken)
+    {
+        if (Interlocked.Exchange(ref _replaced, null) is { } earlier && _intents.Remove(earlier))
         {
-            await pool.OperateAsync(name, operation, cancellationToken).NoContext();
-            return true;
+            await earlier.EndAsync(cancellationToken).NoContext();
         }
-        catch (ConditionFailedException)
+
+        if (found is not null)
         {
-            return false; // The layout has changed, either to another writer's or to our own.
-        }
-        catch (CairnException e) when (e is not OperationTimeoutException && e.Status != CairnStatus.OutcomeUnknown)
-        {
-            _mayBeCommitted = false; // The write was rejected. After a timeout or an unknown outcome, it may have been applied.
-            throw;
+            _intents.Add(_replaced = await StripeIntent.BeginIfSupportedAsync(pool, name, found.Generation, cancellationToken).NoContext());
+            _replaced.LastUnit = found.ExtraUnitCount;
         }
     }
 
@@ -170,66 +188,21 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
     }
 
     /// <summary>
-    /// Cleans up after a failure: removes the stripe units written so far, unless they may have been committed. Errors are ignored here, so
-    /// that the caller sees the original failure.
-    /// </summary>
-    /// <param name="isCancelled">
-    /// Whether the caller has canceled and is waiting, in which case stripe units that cannot be removed within a few seconds are left
-    /// behind.
-    /// </param>
-    public async Task RemoveWrittenUnitsAsync(bool isCancelled)
-    {
-        if (_mayBeCommitted)
-        {
-            return;
-        }
-
-        using TimeoutSource limit = new(CleanupTimeout, pool.Time);
-        Action? onRemoved = isCancelled ? null : () => limit.Restart(CleanupTimeout); // Extend the timeout as long as there is progress.
-        try
-        {
-            await RemoveUnitsAsync(stripes, name, _layout, onRemoved, limit.Token).NoContext();
-        }
-        catch (Exception e) when (e is IOException or OperationCanceledException)
-        {
-            // The remaining stripe units are unreferenced and only waste space.
-        }
-    }
-
-    public static async Task RemoveUnitsAsync(
-        PoolContext stripes, string name, StripeLayout layout, Action? onRemoved, CancellationToken cancellationToken)
-    {
-        ParallelOptions options = new() { MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight, CancellationToken = cancellationToken };
-        await Parallel.ForAsync(1, layout.ExtraUnitCount + 1, options, async (index, token) =>
-        {
-            try
-            {
-                await stripes.RemoveAsync(layout.GetUnitObjectName(name, index), token).NoContext();
-            }
-            catch (ObjectNotFoundException)
-            {
-                // The stripe unit was removed by an earlier attempt, or was never written.
-            }
-
-            onRemoved?.Invoke();
-        }).NoContext();
-    }
-
-    /// <summary>
     /// Writes the stripe units in parallel. When one write fails, the others get a few seconds to finish, so that their objects can be
     /// removed. The wait is limited because a PG that is not serving would otherwise keep the failure from reaching the caller.
     /// </summary>
     /// <param name="buffered">The stripe units that have already been read, starting with the second.</param>
-    private async Task WriteUnitsAsync(IEnumerable<StripeUnit> buffered, StripeUnitReader reader, CancellationToken cancellationToken)
+    private async Task WriteUnitsAsync(
+        StripeIntent intent, IEnumerable<StripeUnit> buffered, StripeUnitReader reader, CancellationToken cancellationToken)
     {
         using TimeoutSource abort = new(Timeout.InfiniteTimeSpan, pool.Time, cancellationToken);
         ParallelOptions options = new() { MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight, CancellationToken = cancellationToken };
-        await Parallel.ForEachAsync(EnumerateUnitsAsync(buffered, reader, abort, cancellationToken), options, async (numbered, _) =>
+        await Parallel.ForEachAsync(EnumerateUnitsAsync(intent, buffered, reader, abort, cancellationToken), options, async (numbered, _) =>
         {
             (int index, StripeUnit unit) = numbered;
             try
             {
-                await stripes.WriteFullAsync(_layout.GetUnitObjectName(name, index), unit.Data, abort.Token).NoContext();
+                await intent.WriteNewUnitAsync(index, unit.Data, abort.Token).NoContext();
                 unit.ReturnBuffer();
                 progress?.Report(unit.Length);
             }
@@ -245,12 +218,13 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
     {
         if (!Interlocked.Exchange(ref _hasFailed, true))
         {
-            abort.Restart(CleanupTimeout);
+            abort.Restart(AbortTimeout);
         }
     }
 
     /// <summary>Yields all stripe units after the first with their indexes, and accumulates the total size.</summary>
     private async IAsyncEnumerable<(int Index, StripeUnit Piece)> EnumerateUnitsAsync(
+        StripeIntent intent,
         IEnumerable<StripeUnit> buffered,
         StripeUnitReader reader,
         TimeoutSource abort,
@@ -278,7 +252,7 @@ internal sealed class StripedWriter(PoolContext pool, PoolContext stripes, strin
                 yield break;
             }
 
-            _layout = _layout with { Size = _layout.Size + unit.Length };
+            (_layout, intent.LastUnit) = (_layout with { Size = _layout.Size + unit.Length }, index);
             yield return (index, unit);
         }
     }

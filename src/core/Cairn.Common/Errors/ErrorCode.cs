@@ -262,6 +262,12 @@ public enum ErrorCode
     /// <summary>No readable replica exists, or the stored data is inconsistent.</summary>
     DataCorrupt = 813,
 
+    /// <summary>Another holder has a conflicting lock on the object.</summary>
+    ObjectLocked = 814,
+
+    /// <summary>The lock or watch has expired, or was released or broken, or its object was removed.</summary>
+    LeaseLost = 815,
+
     /// <summary>The volume does not exist.</summary>
     VolumeNotFound = 900,
 

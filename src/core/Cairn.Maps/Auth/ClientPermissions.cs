@@ -22,11 +22,13 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
     /// <summary>
     /// A hash that distinguishes this entity's requests from those of other entities with the same client number. Never 0.
     /// </summary>
-    public uint EntityHash { get; } = Math.Max(1, Crc32C.Compute(Encoding.UTF8.GetBytes(entity)));
+    public uint EntityHash { get; } = GetEntityHash(entity);
 
     public bool IsMonitor { get; } = entity.StartsWith("mon.", StringComparison.Ordinal);
 
     private bool IsClient { get; } = entity.StartsWith("client.", StringComparison.Ordinal);
+
+    public static uint GetEntityHash(string name) => Math.Max(1, Crc32C.Compute(Encoding.UTF8.GetBytes(name)));
 
     public OsdCaps GetCaps(OsdMap map) => GetCacheEntry(map).Caps;
 

@@ -37,8 +37,13 @@ public sealed record RevocationList
     /// <summary>The encryption settings, or null if none has ever been set. See <see cref="OsdMap.Encryption"/>.</summary>
     public EncryptionPolicy? Encryption { get; init; }
 
+    /// <summary>The feature level that every OSD supports, or 0 if it is below <see cref="FeatureLevel.ObjectLeases"/>.</summary>
+    /// <remarks>Source: Ceph, <c>require_osd_release</c>.</remarks>
+    public uint RequiredOsdLevel { get; init; }
+
     /// <summary>Whether the list is empty, in which case older releases that do not support it can still run.</summary>
-    public bool IsEmpty => Generations.IsEmpty && Keys.IsEmpty && TrustedCas is null && JoinTokens.IsEmpty && Encryption is null;
+    public bool IsEmpty =>
+        Generations.IsEmpty && Keys.IsEmpty && TrustedCas is null && JoinTokens.IsEmpty && Encryption is null && RequiredOsdLevel == 0;
 
     /// <summary>Whether the entity's certificate of that generation was revoked.</summary>
     /// <param name="keyId">The ID of the certificate's key, or 0 if it is unknown.</param>
@@ -65,6 +70,7 @@ public sealed record RevocationList
         Keys = Empty.Keys.Union(wire.RevokedKeys.Select(static k => (k.Entity, k.KeyId))),
         TrustedCas = wire.TrustedCas,
         Encryption = wire.Encryption,
+        RequiredOsdLevel = wire.RequiredOsdLevel,
         JoinTokens = [.. wire.JoinTokens],
     };
 
@@ -73,6 +79,7 @@ public sealed record RevocationList
         Generations = { Generations.Select(static g => new KeyGeneration { Entity = g.Key, MinGeneration = g.Value }) },
         TrustedCas = TrustedCas,
         Encryption = Encryption,
+        RequiredOsdLevel = RequiredOsdLevel,
         JoinTokens = { JoinTokens },
         RevokedKeys = { Keys.Select(static k => new RevokedKey { Entity = k.Entity, KeyId = k.KeyId }) },
     };

@@ -150,6 +150,7 @@ internal static class EntryApplier
         Change.KindOneofCase.PgTemp => PgTempHandler.Apply(draft, change.PgTemp),
         Change.KindOneofCase.PoolFull => PoolFullHandler.Apply(draft, change.PoolFull),
         Change.KindOneofCase.OsdFeatureLevel => OsdFeatureLevelHandler.Apply(draft, change.OsdFeatureLevel),
+        Change.KindOneofCase.RequireOsdLevel => OsdFeatureLevelHandler.Require(draft, change.RequireOsdLevel),
         Change.KindOneofCase.MonitorMapInit => MonitorMembershipHandler.Initialize(draft, change.MonitorMapInit),
         Change.KindOneofCase.MonitorReady => MonitorMembershipHandler.PromoteToMember(draft, change.MonitorReady),
         Change.KindOneofCase.NamespacesRemoved => TrashHandler.RemovePurgedNamespaces(draft, change.NamespacesRemoved),

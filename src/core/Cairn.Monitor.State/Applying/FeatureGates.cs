@@ -87,6 +87,9 @@ public static class FeatureGates
     /// </summary>
     public const uint Encryption = FeatureLevel.Encryption;
 
+    /// <summary>Once all OSDs support this level, the map says so, and an OSD of an older release can no longer come up.</summary>
+    public const uint ObjectLeases = FeatureLevel.ObjectLeases;
+
     /// <summary>The highest feature level that this release can apply.</summary>
     public const uint Latest = FeatureLevel.Latest;
 
@@ -104,6 +107,7 @@ public static class FeatureGates
         ErasureCoding => "erasure-coded pools",
         HostGrants => "adding hosts",
         Encryption => "encrypted OSDs, secrets, changing the connection mode",
+        ObjectLeases => "object locks, watches, binary omap keys",
         _ => $"the features of level {level}",
     };
 

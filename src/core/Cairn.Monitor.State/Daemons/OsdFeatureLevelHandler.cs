@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Daemons;
@@ -19,6 +20,17 @@ internal static class OsdFeatureLevelHandler
         }
 
         draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { FeatureLevel = report.FeatureLevel });
+        return ChangeResult.Ok();
+    }
+
+    public static ChangeResult Require(Draft draft, uint level)
+    {
+        if (!OsdFeatureLevelDetector.CanRequire(draft.Map, draft.GetOsdRecord, level))
+        {
+            return ChangeResult.Refused(ErrorCode.UpgradeRequired, $"not all OSDs support feature level {level}");
+        }
+
+        draft.Map = draft.Map with { Revocations = draft.Map.Revocations with { RequiredOsdLevel = level } };
         return ChangeResult.Ok();
     }
 }

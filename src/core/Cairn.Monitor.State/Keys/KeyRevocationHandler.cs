@@ -182,7 +182,8 @@ internal static partial class KeyRevocationHandler
     public static string? GetBootRefusal(Draft draft, OsdId osd, uint featureLevel) =>
         featureLevel < GetRequiredLevel(draft.Map)
         ? $"{osd} is running an older release that does not support "
-            + $"{(draft.Map.Revocations.Encryption is null ? "certificate revocation" : "the encryption settings")}; upgrade it"
+            + (draft.Map.HasObjectLeases ? FeatureGates.Describe(FeatureGates.ObjectLeases)
+                : draft.Map.Revocations.Encryption is null ? "certificate revocation" : "the encryption settings") + "; upgrade it"
         : null;
 
     /// <summary>
@@ -203,7 +204,8 @@ internal static partial class KeyRevocationHandler
 
     /// <summary>Returns the feature level that an OSD needs to enforce the revocation list.</summary>
     public static uint GetRequiredLevel(OsdMap map) =>
-        map.Revocations.Encryption is not null ? FeatureGates.Encryption
+        map.HasObjectLeases ? map.Revocations.RequiredOsdLevel
+        : map.Revocations.Encryption is not null ? FeatureGates.Encryption
         : !map.Revocations.Keys.IsEmpty ? FeatureGates.Administration : !map.Revocations.IsEmpty ? FeatureGates.Operations : 0;
 
     [GeneratedRegex("^((client|mon)\\.[A-Za-z0-9_-]{1,64}|osd\\.(0|[1-9][0-9]{0,8}))\\z")]

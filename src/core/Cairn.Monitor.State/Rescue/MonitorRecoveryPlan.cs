@@ -123,7 +123,8 @@ public sealed class MonitorRecoveryPlan
             ClockMs = clock,
             ActiveFeatureLevel = Math.Max(
                 _saved.ActiveFeatureLevel,
-                map.Revocations.Encryption is not null ? FeatureGates.Encryption
+                map.HasObjectLeases ? map.Revocations.RequiredOsdLevel
+                : map.Revocations.Encryption is not null ? FeatureGates.Encryption
                 : map.VolumeFences is null ? FeatureGates.LinearHistory : FeatureGates.VolumeCatalog),
         };
     }

@@ -18,4 +18,15 @@ public static class OsdFeatureLevelDetector
             .Where(o => map.GetOsd(new OsdId(o.Osd)) is { Up: true } osd && osd.UpFrom.Value == o.UpFrom
                 && state.GetOsdRecord(new OsdId(o.Osd)).FeatureLevel != o.FeatureLevel)
             .Select(static o => new OsdFeatureLevel { Osd = o.Osd, UpFrom = o.UpFrom, FeatureLevel = o.FeatureLevel })];
+
+    /// <summary>Returns the change that enables the features of the data path, once the last daemon has been upgraded.</summary>
+    public static Change? FindRequiredLevel(MonitorState state, OsdMap map) =>
+        state.ActiveFeatureLevel >= FeatureGates.ObjectLeases && CanRequire(map, state.GetOsdRecord, FeatureGates.ObjectLeases)
+            ? new Change { RequireOsdLevel = FeatureGates.ObjectLeases }
+            : null;
+
+    /// <summary>An OSD that has never booted has no data, and does not count.</summary>
+    internal static bool CanRequire(OsdMap map, Func<OsdId, OsdRecord> getRecord, uint level) => map.Revocations.RequiredOsdLevel < level
+        && Enumerable.Range(0, map.Osds.Length).Where(id => map.Osds[id] is { Destroyed: false } osd && osd.UpFrom >= osd.CreatedIn)
+            .Select(id => getRecord(new OsdId(id)).FeatureLevel).DefaultIfEmpty().Min() >= level;
 }

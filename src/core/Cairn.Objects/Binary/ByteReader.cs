@@ -77,6 +77,8 @@ public ref struct ByteReader(ReadOnlySpan<byte> data)
         }
     }
 
+    public string ReadOmapKey() => OmapKeyEncoding.GetString(ReadBytes());
+
     public readonly void EnsureFullyConsumed()
     {
         if (_rest.Length != 0)

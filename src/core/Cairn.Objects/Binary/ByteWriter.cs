@@ -52,6 +52,18 @@ public readonly ref struct ByteWriter(IBufferWriter<byte> output)
         output.Write(value);
     }
 
+    public void WriteOmapKey(string key)
+    {
+        if (OmapKeyEncoding.IsBinary(key))
+        {
+            WriteBytes(OmapKeyEncoding.GetBytes(key));
+        }
+        else
+        {
+            WriteString(key);
+        }
+    }
+
     /// <exception cref="EncoderFallbackException">The string contains a lone surrogate and cannot be encoded as UTF-8.</exception>
     public void WriteString(string value)
     {

@@ -11,6 +11,53 @@ public sealed record WriteOp(ulong Offset, ReadOnlyMemory<byte> Data) : ObjectOp
     public override (ulong Offset, ulong Length) Extent => (Offset, (ulong)Data.Length);
 }
 
+/// <summary>Fills a range with copies of a pattern.</summary>
+public sealed record WriteSameOp(ulong Offset, ulong Length, ReadOnlyMemory<byte> Pattern) : ObjectOp
+{
+    public override string Kind => "write-same";
+
+    public override StepTraits Traits => StepTraits.Writes | StepTraits.UsesData | StepTraits.Extended;
+
+    public override long PayloadBytes => Pattern.Length;
+
+    /// <summary>Nothing is returned, but the expanded data takes the same share of the OSD's memory.</summary>
+    public override long ReplyBytes => (long)Math.Min(Length, ObjectLimits.MaxWriteSameBytes);
+
+    public override (ulong Offset, ulong Length) Extent => (Offset, Length);
+
+    public override string? ValidationError => Pattern.IsEmpty || Length % (ulong)Pattern.Length != 0
+        ? $"the length {Length} is not a multiple of the pattern's {Pattern.Length} bytes"
+        : null;
+}
+
+/// <summary>The numeric values are part of the wire format.</summary>
+public enum ChecksumKind
+{
+    Crc32C = 1,
+    XxHash32 = 2,
+    XxHash64 = 3,
+}
+
+/// <summary>Returns the little-endian checksum of each chunk of a range, which is cut off at the end of the object.</summary>
+/// <param name="Length">The number of bytes, or 0 for all.</param>
+/// <param name="ChunkBytes">The size of each chunk except the last, or 0 for a single one.</param>
+public sealed record ChecksumOp(ChecksumKind Algorithm, ulong Offset, ulong Length, int ChunkBytes, ulong Seed) : ObjectOp
+{
+    public const int MaxChunks = 1 << 16;
+
+    public override string Kind => "checksum";
+
+    public override StepTraits Traits => StepTraits.ReturnsResult | StepTraits.UsesData | StepTraits.Extended;
+
+    /// <summary>The data takes as much of the OSD's memory as if it were returned.</summary>
+    public override long ReplyBytes => new ReadOp(Offset, Length).ReplyBytes;
+
+    public override string? ValidationError =>
+        Algorithm is < ChecksumKind.Crc32C or > ChecksumKind.XxHash64 ? $"unknown checksum algorithm {(int)Algorithm}"
+        : Algorithm != ChecksumKind.XxHash64 && Seed > uint.MaxValue ? $"the seed of {Algorithm} must fit in 32 bits"
+        : CheckOverflow(Offset, Length);
+}
+
 /// <summary>Replaces all of the object's data. Xattrs and omap are preserved.</summary>
 public sealed record WriteFullOp(ReadOnlyMemory<byte> Data) : ObjectOp
 {

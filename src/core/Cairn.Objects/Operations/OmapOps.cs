@@ -1,3 +1,5 @@
+using Cairn.Maps.Auth;
+
 namespace Cairn.Objects.Operations;
 
 public sealed record OmapSetOp(IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> Values) : ObjectOp
@@ -45,19 +47,50 @@ public sealed record OmapGetKeysOp(IReadOnlyList<string> Keys) : ObjectOp
     public override IReadOnlyList<string> OmapKeys => Keys;
 }
 
+/// <summary>Removes the keys in a range. Fails if it has more than one operation can remove.</summary>
+/// <param name="To">The first key after the range, or null if it has no end.</param>
+public sealed record OmapRemoveRangeOp(string From, string? To) : ObjectOp
+{
+    public override string Kind => "omap-remove-range";
+
+    public override StepTraits Traits => StepTraits.Writes | StepTraits.EnablesReclaim | StepTraits.Extended;
+
+    public override IReadOnlyList<string> OmapKeys => To is null ? [From] : [From, To];
+}
+
+/// <summary>Adds to a signed 64-bit little-endian value, and returns the sum. A missing key counts as 0.</summary>
+public sealed record OmapAddOp(string Key, long Delta) : ObjectOp
+{
+    public override string Kind => "omap-add";
+
+    public override StepTraits Traits => StepTraits.Writes | StepTraits.ReturnsResult | StepTraits.Extended;
+
+    public override Access RequiredAccess => Access.Read | Access.Write;
+
+    public override IReadOnlyList<string> OmapKeys => [Key];
+}
+
 /// <summary>
 /// Returns up to <paramref name="Max"/> omap entries in <see cref="Utf8Order"/>, starting after the key <paramref name="After"/>, or from
 /// the first key if it is null.
 /// </summary>
 public sealed record OmapGetRangeOp(string? After, int Max) : ObjectOp
 {
+    public string Prefix { get; init; } = "";
+
+    /// <summary>Whether to list in descending order.</summary>
+    public bool IsReverse { get; init; }
+
+    /// <summary>Whether to return empty values.</summary>
+    public bool KeysOnly { get; init; }
+
     public override string Kind => "omap-get-range";
 
-    public override StepTraits Traits => StepTraits.ReturnsResult;
+    public override StepTraits Traits => StepTraits.ReturnsResult | (Prefix.Length > 0 || IsReverse || KeysOnly ? StepTraits.Extended : 0);
 
     public override long ReplyBytes => ReplySizeEstimator.OmapEntries;
 
-    public override IReadOnlyList<string> Names => After is { } key ? [key] : [];
+    public override IReadOnlyList<string> OmapKeys => [.. new[] { After, Prefix.Length > 0 ? Prefix : null }.OfType<string>()];
 
     public override string? ValidationError => Max > 0 ? null : $"the maximum number of entries must be positive, not {Max}";
 }

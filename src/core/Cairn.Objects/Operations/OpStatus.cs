@@ -74,4 +74,10 @@ public enum OpStatus
 
     /// <summary>The snapshot does not exist in the namespace, or was removed.</summary>
     NoSuchSnapshot = 21,
+
+    /// <summary>Another holder has a conflicting lock on the object.</summary>
+    Locked = 22,
+
+    /// <summary>The lock or watch has expired, or was released or broken, or its object was removed.</summary>
+    LeaseLost = 23,
 }

@@ -10,10 +10,7 @@ public enum StepTraits
     /// <summary>The step may modify the object.</summary>
     Writes = 1,
 
-    /// <summary>
-    /// The step returns a result. The PG log does not store results, so if an operation that also writes is resent, the client is informed
-    /// that the results are lost.
-    /// </summary>
+    /// <summary>The step returns a result. For a resent write, the PG log has the results only if they are small.</summary>
     ReturnsResult = 2,
 
     /// <summary>The step uses the object's data or size. On a striped object, it would see only the first stripe unit.</summary>
@@ -27,4 +24,16 @@ public enum StepTraits
 
     /// <summary>The step applies to a PG. Its operation has no target object and no other steps.</summary>
     TargetsPg = 16,
+
+    /// <summary>Only OSDs with <see cref="Maps.FeatureLevel.ObjectLeases"/> know the step.</summary>
+    Extended = 64,
+
+    /// <summary>The step must be the only one of its operation, and cannot be applied to a snapshot.</summary>
+    Standalone = 128,
+
+    /// <summary>The step keeps a lease alive, so it must not wait in the client for other operations.</summary>
+    KeepsAlive = 256,
+
+    /// <summary>The reply waits for other clients, which is not a sign of a slow OSD.</summary>
+    WaitsForClients = 512,
 }

@@ -31,11 +31,8 @@ public interface IObjectCatalog
 
     byte[]? GetOmap(PgId pg, ObjectId id, string key);
 
-    /// <summary>
-    /// Returns up to <paramref name="max"/> entries in <see cref="Utf8Order"/>, starting after <paramref name="after"/>, or from the first
-    /// if it is null.
-    /// </summary>
-    IReadOnlyList<KeyValuePair<string, byte[]>> GetOmapRange(PgId pg, ObjectId id, string? after, int max);
+    /// <summary>Returns the first <paramref name="max"/> entries of a range, in its direction.</summary>
+    IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max);
 
     /// <summary>
     /// Lists up to <paramref name="max"/> objects in <see cref="ObjectId"/> order, starting after <paramref name="after"/>, or from the
@@ -62,4 +59,12 @@ public interface IObjectCatalog
 
     /// <summary>Lists the entire log, oldest entry first.</summary>
     IReadOnlyList<KeyValuePair<Eversion, byte[]>> ListLog(PgId pg);
+}
+
+public static class ObjectCatalogExtensions
+{
+    /// <summary>Returns up to <paramref name="max"/> omap entries after a key, or from the first if it is null.</summary>
+    public static IReadOnlyList<KeyValuePair<string, byte[]>> GetOmapRange(
+        this IObjectCatalog catalog, PgId pg, ObjectId id, string? after, int max) =>
+        catalog.ListOmap(pg, id, new OmapRange("", null).After(after), max);
 }

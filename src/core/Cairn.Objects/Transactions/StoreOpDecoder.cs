@@ -45,8 +45,8 @@ internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
         StoreOpTag.SetXattr => new SetXattr(id, reader.ReadString(), reader.ReadBytes().ToArray()),
         StoreOpTag.RemoveXattr => new RemoveXattr(id, reader.ReadString()),
         StoreOpTag.ClearXattrs => new ClearXattrs(id),
-        StoreOpTag.SetOmap => new SetOmap(id, reader.ReadString(), reader.ReadBytes().ToArray()),
-        StoreOpTag.RemoveOmap => new RemoveOmap(id, reader.ReadString()),
+        StoreOpTag.SetOmap => new SetOmap(id, reader.ReadOmapKey(), reader.ReadBytes().ToArray()),
+        StoreOpTag.RemoveOmap => new RemoveOmap(id, reader.ReadOmapKey()),
         StoreOpTag.ClearOmap => new ClearOmap(id),
         _ => throw new MalformedDataException($"unknown store operation {(byte)tag}"),
     };

@@ -139,12 +139,12 @@ internal struct StoreOpEncoder
                 break;
             case SetOmap set:
                 WriteHeader(StoreOpTag.SetOmap, op, writer);
-                writer.WriteString(set.Key);
+                writer.WriteOmapKey(set.Key);
                 writer.WriteBytes(set.Value.Span);
                 break;
             case RemoveOmap remove:
                 WriteHeader(StoreOpTag.RemoveOmap, op, writer);
-                writer.WriteString(remove.Key);
+                writer.WriteOmapKey(remove.Key);
                 break;
             case ClearOmap:
                 WriteHeader(StoreOpTag.ClearOmap, op, writer);

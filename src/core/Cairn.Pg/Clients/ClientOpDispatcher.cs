@@ -31,6 +31,8 @@ internal sealed class ClientOpDispatcher
     private readonly ClientReadHandler _reads;
     private readonly ClientWriteHandler _writes;
     private readonly PauseTracker _pauseTracker;
+    private readonly LeaseTable _objectLeases;
+    private readonly WatchNotifier _watches;
     private readonly List<WaitingOp> _requeued = [];
     private List<WaitingOp> _waitingForActive = [];
 
@@ -43,10 +45,12 @@ internal sealed class ClientOpDispatcher
     {
         (_pg, _locks, _lease, _writeReplicator, _recovery, _coordinator) = (pg, locks, lease, writeReplicator, recovery, coordinator);
         _replies = new OpReplySender(pg, writeReplicator);
-        var executor = new OpExecutor(pg.Backend.ClientCatalog, pg.Id, () => pg.Options.Limits);
+        _objectLeases = new LeaseTable(pg);
+        _watches = new WatchNotifier(pg, _objectLeases, _replies);
+        var executor = new OpExecutor(pg.Backend.ClientCatalog, pg.Id, () => pg.Options.Limits, _objectLeases);
         var data = new ObjectDataFetcher(pg, recovery);
-        _reads = new ClientReadHandler(pg, lease, writeReplicator, Counters, executor, locks, _replies, data);
-        _writes = new ClientWriteHandler(pg, writeReplicator, Counters, executor, locks, _replies, data);
+        _reads = new ClientReadHandler(pg, lease, writeReplicator, Counters, executor, locks, _replies, data, _watches);
+        _writes = new ClientWriteHandler(pg, writeReplicator, Counters, executor, locks, _replies, data, _objectLeases);
         _pauseTracker = new PauseTracker(pg, locks, _replies);
     }
 
@@ -95,6 +99,8 @@ internal sealed class ClientOpDispatcher
         _reads.ClearLeaseWaiters();
         _locks.Clear();
         _pauseTracker.Clear();
+        _watches.EndInterval();
+        _objectLeases.EndInterval();
     }
 
     /// <summary>Requeues a write whose interval ended before it was committed. The next interval's log may or may not contain it.</summary>
@@ -153,6 +159,11 @@ internal sealed class ClientOpDispatcher
         StartWaitingOps();
         _pauseTracker.OnTick();
         _locks.OnTick();
+        _watches.OnTick();
+        if (CanServe)
+        {
+            _objectLeases.OnServing();
+        }
     }
 
     public void OnReadable() => _reads.OnReadable();
@@ -228,6 +239,10 @@ internal sealed class ClientOpDispatcher
         else if (OpValidator.Validate(op.Op, _pg.Options.Limits) is { } fault)
         {
             _replies.Send(op, fault.Status, Eversion.Zero, [], fault.Message);
+        }
+        else if (!_pg.Map.HasObjectLeases && op.Op.Steps.Any(static s => s.IsExtended))
+        {
+            _replies.Send(op, OpStatus.NotSupported, Eversion.Zero, [], ObjectOp.NotEnabledMessage);
         }
         else if (_pg.Backend.GetUnsupportedReason(op) is { } reason)
         {

@@ -1,3 +1,4 @@
+using Cairn.Maps.Leases;
 using Cairn.Maps.Snapshots;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
@@ -18,7 +19,8 @@ internal sealed class ClientReadHandler(
     OpExecutor executor,
     ObjectLockTable locks,
     OpReplySender replies,
-    ObjectDataFetcher fetcher)
+    ObjectDataFetcher fetcher,
+    WatchNotifier watches)
 {
     private readonly List<ObjectId> _waitingForLease = [];
     private readonly List<WaitingOp> _listingsWaiting = [];
@@ -54,7 +56,7 @@ internal sealed class ClientReadHandler(
             ? id
             : ObjectCloneQuery.FindAtSnapshot(pg.Catalog, pg.Id, id, requested.Snapshot)?.Id ?? requested;
         pg.Backend.BeginExecution(op, id);
-        OpOutcome outcome = executor.Execute(target, op.Op.Steps, Eversion.Zero, 0, _emptyTransaction, fetched);
+        OpOutcome outcome = executor.Execute(target, op.Op.Steps, Eversion.Zero, 0, _emptyTransaction, fetched, caller: op.Caller);
         if (pg.Backend.NeedsGather(op, outcome, _emptyTransaction))
         {
             uint failuresBeforeRead = BeginRead(op, lockState);
@@ -64,6 +66,14 @@ internal sealed class ClientReadHandler(
         {
             uint failuresBeforeRead = BeginRead(op, lockState);
             fetcher.Fetch(op, target, outcome, (error, data) => OnFetched(op, id, lockState, failuresBeforeRead, error, data));
+        }
+        else if (outcome.Status == OpStatus.Ok && op.Op.Steps[0] is PollWatchOp poll)
+        {
+            watches.OnPoll(op, id, poll);
+        }
+        else if (outcome.Status == OpStatus.Ok && op.Op.Steps[0] is NotifyOp notify)
+        {
+            watches.OnNotify(op, id, notify, LeaseList.Parser.ParseFrom(outcome.Results[0].Data.Span));
         }
         else
         {
@@ -103,6 +113,7 @@ internal sealed class ClientReadHandler(
         [
             .. op.Op.Steps.Select(step => step is FindObjectsOp find
                 ? ObjectLister.GetExistenceBitmap(pg.Catalog, pg.Id, find, pg.Missing.Contains)
+                : step is ListIntentsOp intents ? ObjectLister.ListIntents(pg.Catalog, pg.Id, intents)
                 : ObjectLister.List(pg.Catalog, pg.Id, step, pg.Options.Limits, pg.Missing.Items.Select(static m => m.Object))),
         ];
         replies.Send(op, OpStatus.Ok, pg.Log.Head, results, "");

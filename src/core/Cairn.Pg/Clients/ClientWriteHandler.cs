@@ -22,7 +22,8 @@ internal sealed class ClientWriteHandler(
     OpExecutor executor,
     ObjectLockTable locks,
     OpReplySender replies,
-    ObjectDataFetcher fetcher)
+    ObjectDataFetcher fetcher,
+    LeaseTable leases)
 {
     /// <summary>A smaller hole frees no block, and splits an extent, which takes space in the store's index.</summary>
     private const ulong MinReclaimBytes = 4096;
@@ -72,7 +73,7 @@ internal sealed class ClientWriteHandler(
         }
 
         pg.Backend.BeginExecution(op, id);
-        OpOutcome outcome = executor.Execute(id, op.Op.Steps, version, pg.Now.UnixMs, changes, fetched, snapshots.Newest);
+        OpOutcome outcome = executor.Execute(id, op.Op.Steps, version, pg.Now.UnixMs, changes, fetched, snapshots.Newest, op.Caller);
         if (pg.Backend.NeedsGather(op, outcome, changes))
         {
             lockState.Exclusive = op;
@@ -108,7 +109,13 @@ internal sealed class ClientWriteHandler(
         var entry = new LogEntry(kind, id, version, outcome.Prior, op.Id, pg.Now.UnixMs, outcome.Status)
         {
             Changes = kind == LogEntryKind.Modify ? ObjectChanges.FromTransaction(shards?[^1] ?? changes) : ObjectChanges.All,
+            Results = pg.Map.HasObjectLeases ? LoggedResultCodec.TryEncode(outcome.Results) : null,
         };
+        if (outcome.WasRemoved)
+        {
+            leases.EndAll(id);
+        }
+
         DataRange written = kind == LogEntryKind.Modify ? OpRange.ExpandForSizeChange(op.Range, outcome.Before) : DataRange.All;
         locks.RecordWrite(lockState, written, outcome.Before?.Version ?? Eversion.Zero);
         InFlightWrite write = writeReplicator.Submit(
@@ -178,7 +185,9 @@ internal sealed class ClientWriteHandler(
 
     private bool NeedsNoSpace(IReadOnlyList<ObjectOp> steps, ObjectId id, bool isOsdFull) =>
         steps.All(s => !s.IsWrite || (s.Traits & (StepTraits.FreesSpace | StepTraits.EnablesReclaim)) != 0
-            || IsShrink(s, steps, id, isOsdFull));
+            || IsShrink(s, steps, id, isOsdFull)
+            // An abandoned upload may be what has filled the pool, and its removal begins with the lock on its intent.
+            || (s is AcquireLeaseOp && StripeNamespace.FindIntentParent(id.Namespace) is not null && pg.Catalog.TryStat(pg.Id, id, out _)));
 
     /// <summary>Whether the step can only remove data from the object.</summary>
     private bool IsShrink(ObjectOp step, IReadOnlyList<ObjectOp> steps, ObjectId id, bool isOsdFull)

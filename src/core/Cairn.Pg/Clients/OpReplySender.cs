@@ -46,8 +46,7 @@ internal sealed class OpReplySender(PgContext pg, WriteReplicator writeReplicato
     /// twice.
     /// </summary>
     /// <remarks>
-    /// The log does not store the results of steps, and the object has changed since. A client that expects results is informed that they
-    /// are lost.
+    /// The log stores only small results, and the object has changed since. A client that expects others is informed that they are lost.
     /// </remarks>
     public void ReplyToDuplicate(WaitingOp op, DupEntry done)
     {
@@ -55,6 +54,7 @@ internal sealed class OpReplySender(PgContext pg, WriteReplicator writeReplicato
         Epoch snapshotEpoch = GetSnapshotEpoch(op.Op);
         OsdOpReply reply = done.Status != OpStatus.Ok
             ? new OsdOpReply(op.Op.Id, done.Status, Eversion.Zero, [], "duplicate request; returning the original result")
+            : done.Results is { } results ? new OsdOpReply(op.Op.Id, OpStatus.Ok, done.Version, LoggedResultCodec.Decode(results))
             : op.Op.Steps.Any(static s => s.Traits.HasFlag(StepTraits.ReturnsResult))
                 ? new OsdOpReply(op.Op.Id, OpStatus.ResultsLost, done.Version, [], "the operation was already applied")
             : new OsdOpReply(op.Op.Id, OpStatus.Ok, done.Version, [.. op.Op.Steps.Select(static _ => StepResult.Done)]);

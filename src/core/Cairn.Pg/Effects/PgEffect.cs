@@ -29,6 +29,12 @@ public sealed record ReplyToClient(long ConnectionToken, OsdOpReply Reply) : PgE
 public sealed record DropClientOp(long ConnectionToken, RequestId Id, Epoch MapEpoch, bool IsBackoff = false) : PgEffect;
 
 /// <summary>
+/// The operation now waits for other clients. It no longer uses its payload, is not slow, and counts against <see cref="LeaseBudget"/>
+/// instead of the shell's budget. It is replied to or dropped later.
+/// </summary>
+public sealed record ParkClientOp(long ConnectionToken) : PgEffect;
+
+/// <summary>
 /// Submits a transaction to the store. It must be visible in the catalog before the next input. <see cref="Inputs.Persisted"/> follows when
 /// it is durable.
 /// </summary>

@@ -37,6 +37,7 @@ internal static class OpRange
         ReadOp { Length: 0 } read => new DataRange(read.Offset, DataRange.Unbounded),
         ReadOp read => DataRange.FromLength(read.Offset, read.Length),
         WriteOp { Data.IsEmpty: false } write => DataRange.FromLength(write.Offset, (ulong)write.Data.Length),
+        WriteSameOp { Length: > 0 } same => DataRange.FromLength(same.Offset, same.Length),
         ZeroOp { Length: > 0 } zero => DataRange.FromLength(zero.Offset, zero.Length),
         _ => DataRange.All,
     };

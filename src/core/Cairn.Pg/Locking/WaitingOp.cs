@@ -17,6 +17,8 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
 
     public ClientPermissions Client { get; } = client;
 
+    public (string Entity, ulong Client) Caller => (Client.Entity, Id.Client);
+
     public long ConnectionToken { get; } = connectionToken;
 
     public bool IsWrite { get; } = op.IsWrite;

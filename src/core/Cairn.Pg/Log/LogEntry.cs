@@ -1,5 +1,6 @@
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Google.Protobuf;
 
 namespace Cairn.Pg.Log;
 
@@ -38,10 +39,15 @@ public sealed record LogEntry(
     /// <summary>The parts of the object that changed. An entry from an older release is treated as changing everything.</summary>
     public ObjectChanges Changes { get; init; } = ObjectChanges.All;
 
+    /// <summary>The encoded results of the request's steps, or null if it has none or they are too large.</summary>
+    public ByteString? Results { get; init; }
+
     public bool IsDelete => Kind is LogEntryKind.Delete or LogEntryKind.LostDelete;
 
     /// <summary>Whether the entry changed the object.</summary>
     public bool ChangesObject => Kind != LogEntryKind.Noop;
+
+    public DupEntry ToDup() => new(Version, Request, Status, Results);
 
     public override string ToString() => $"{Version} ({PriorVersion}) {Kind} {Object}";
 }

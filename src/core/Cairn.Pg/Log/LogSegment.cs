@@ -1,5 +1,6 @@
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Google.Protobuf;
 
 namespace Cairn.Pg.Log;
 
@@ -20,4 +21,5 @@ public sealed record LogSegment(Eversion Tail, Eversion Head, IReadOnlyList<LogE
 }
 
 /// <summary>A request that was applied and whose log entry was trimmed.</summary>
-public readonly record struct DupEntry(Eversion Version, RequestId Request, OpStatus Status = OpStatus.Ok);
+/// <param name="Results">See <see cref="LogEntry.Results"/>.</param>
+public readonly record struct DupEntry(Eversion Version, RequestId Request, OpStatus Status = OpStatus.Ok, ByteString? Results = null);

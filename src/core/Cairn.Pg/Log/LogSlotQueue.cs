@@ -3,6 +3,7 @@ using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Pg.Storage;
+using Google.Protobuf;
 
 namespace Cairn.Pg.Log;
 
@@ -21,12 +22,19 @@ internal sealed class LogSlotQueue
 {
     private const int MinBuckets = 64;
 
+    /// <summary>An upper bound on the size of one request's results.</summary>
+    private const long ResultBytes = 256;
+
     // Blocks fill and empty at the same rate, but entries are trimmed in batches.
     private const int MaxSpares = 2;
 
     private readonly List<LogBlock> _blocks = [];
     private readonly Stack<LogBlock> _spareBlocks = [];
     private readonly Stack<byte[]> _spareBuffers = [];
+
+    /// <summary>Few requests have results, so they are not in the slots.</summary>
+    private readonly Dictionary<(Eversion, RequestId), ByteString> _results = [];
+
     private uint[]? _newest;
 
     /// <summary>The block that the last slot was added to.</summary>
@@ -44,13 +52,14 @@ internal sealed class LogSlotQueue
     public int Count { get; private set; }
 
     /// <summary>The approximate memory use.</summary>
-    public long Bytes => ((long)Count * LogSlot.Bytes) + _overflowBytes;
+    public long Bytes => ((long)Count * LogSlot.Bytes) + _overflowBytes + (_results.Count * ResultBytes);
 
     public ref readonly LogSlot this[int index] => ref GetSlot(index);
 
     public void Clear()
     {
         _blocks.Clear();
+        _results.Clear();
         _newest = null;
         _last = null;
         _droppedCount += (uint)Count;
@@ -77,7 +86,7 @@ internal sealed class LogSlotQueue
         LogEntryExtensionCodec.Write(writer, entry.Changes);
         LogEntryExtensionCodec.WriteOmapKeys(writer, entry.Changes);
         _overflowBytes += block.OverflowLength - at;
-        Add(new DupEntry(entry.Version, entry.Request, entry.Status), entry.Kind, at);
+        Add(entry.ToDup(), entry.Kind, at);
     }
 
     public LogEntry ReadEntry(int index)
@@ -88,10 +97,14 @@ internal sealed class LogSlotQueue
         Eversion prior = PgCodec.ReadEversion(ref reader);
         LogEntry entry = new(slot.Kind, id, slot.Version, prior, slot.Request, reader.ReadVarInt(), slot.Status)
         {
-            Changes = LogEntryExtensionCodec.ReadChanges(ref reader),
+            Changes = LogEntryExtensionCodec.ReadChanges(ref reader), Results = ReadDup(index).Results,
         };
         return LogEntryExtensionCodec.ReadOmapKeys(entry, ref reader);
     }
+
+    public DupEntry ReadDup(int index) => GetSlot(index).ToDup() is var dup && _results.Count == 0
+        ? dup
+        : dup with { Results = _results.GetValueOrDefault((dup.Version, dup.Request)) };
 
     /// <param name="encodedId">The object id, as encoded by <see cref="PgCodec"/>.</param>
     public bool IsForObject(int index, ReadOnlySpan<byte> encodedId) => GetOverflowBytes(index).StartsWith(encodedId);
@@ -107,7 +120,7 @@ internal sealed class LogSlotQueue
                 ref LogSlot slot = ref GetSlot((int)index);
                 if (slot.Request.IsSameRequest(request))
                 {
-                    found = slot.ToDup();
+                    found = ReadDup((int)index);
                     return true;
                 }
 
@@ -129,6 +142,7 @@ internal sealed class LogSlotQueue
 
     public void RemoveFirst()
     {
+        _ = _results.Count > 0 && _results.Remove((GetSlot(0).Version, GetSlot(0).Request));
         Count--;
         _droppedCount++;
         if (++_start == LogBlock.Slots)
@@ -148,6 +162,7 @@ internal sealed class LogSlotQueue
     public void RemoveLast()
     {
         LogSlot slot = GetSlot(Count - 1);
+        _results.Remove((slot.Version, slot.Request));
         if (_newest is { } newest && slot.Request != default)
         {
             newest[GetBucket(slot.Request, newest)] = GetPosition(Count - 1) - slot.ChainDistance;
@@ -171,6 +186,11 @@ internal sealed class LogSlotQueue
 
     private void Add(DupEntry dup, LogEntryKind kind, int at)
     {
+        if (dup.Results is { } results)
+        {
+            _results[(dup.Version, dup.Request)] = results;
+        }
+
         if (Count == _newest?.Length)
         {
             BuildIndex(Count * 2);

@@ -100,7 +100,7 @@ internal sealed class PgLog
         var dups = new List<DupEntry>(DupCount);
         for (int i = 0; i < DupCount; i++)
         {
-            dups.Add(_slots[i].ToDup());
+            dups.Add(_slots.ReadDup(i));
         }
 
         return dups;

@@ -79,6 +79,12 @@ public static class PgMessageCodec
             {
                 writer.WriteUInt32(dup.Request.Sender);
             }
+
+            foreach ((int index, DupEntry dup) in log.Dups.Index().Where(static d => d.Item.Results is not null))
+            {
+                LogEntryExtensionCodec.WriteResults(writer, dup.Results);
+                writer.WriteVarUInt((ulong)index);
+            }
         }
     }
 

@@ -243,7 +243,7 @@ internal static class PgMessageDecoder
     {
         ulong offset = reader.ReadVarUInt();
         byte flags = reader.ReadByte();
-        return new TransferCursor(offset, (flags & 1) != 0, (flags & 2) != 0 ? reader.ReadString() : null)
+        return new TransferCursor(offset, (flags & 1) != 0, (flags & 2) != 0 ? reader.ReadOmapKey() : null)
         {
             Snapshot = (flags & 4) != 0 ? unchecked(reader.ReadVarUInt() - 1) : 0,
             OmapKeysDone = (flags & 8) != 0 ? reader.ReadCount(int.MaxValue) : 0,
@@ -261,7 +261,7 @@ internal static class PgMessageDecoder
 
     private static KeyValuePair<string, byte[]> ReadKeyValuePair(ref ByteReader reader)
     {
-        string key = reader.ReadString();
+        string key = reader.ReadOmapKey();
         return new(key, reader.ReadBytes().ToArray());
     }
 
@@ -289,6 +289,12 @@ internal static class PgMessageDecoder
         for (int i = 0; i < dups.Count; i++)
         {
             dups[i] = dups[i] with { Request = dups[i].Request with { Sender = PgCodec.ReadSender(ref details) } };
+        }
+
+        while (dups.Count > 0 && LogEntryExtensionCodec.ReadResults(ref details) is { } results)
+        {
+            int index = details.ReadCount(dups.Count - 1);
+            dups[index] = dups[index] with { Results = results };
         }
 
         return new LogSegment(tail, head, entries, dups)

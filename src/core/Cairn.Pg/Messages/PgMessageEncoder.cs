@@ -311,7 +311,7 @@ internal static class PgMessageEncoder
             | (cursor.OmapKeysDone == 0 ? 0 : 8)));
         if (cursor.OmapAfter is { } after)
         {
-            writer.WriteString(after);
+            writer.WriteOmapKey(after);
         }
 
         if (cursor.Snapshot != 0)
@@ -345,7 +345,7 @@ internal static class PgMessageEncoder
         writer.WriteVarUInt((ulong)values.Count);
         foreach (var (key, value) in values)
         {
-            writer.WriteString(key);
+            writer.WriteOmapKey(key);
             writer.WriteBytes(value);
         }
     }

@@ -34,19 +34,17 @@ internal sealed class KeyValueOverlay
         return (_changes is not null && _changes.TryGetValue(key, out value)) || Cleared;
     }
 
-    /// <summary>
-    /// Returns up to <paramref name="max"/> entries after <paramref name="after"/>: the stored entries with the changes applied.
-    /// </summary>
-    /// <param name="stored">Reads up to a number of entries after a key from the store.</param>
+    /// <summary>Returns the first entries of a range: the stored entries with the changes applied.</summary>
+    /// <param name="stored">Reads up to a number of the range's entries from the store.</param>
     public List<KeyValuePair<string, ReadOnlyMemory<byte>>> GetRange(
-        string? after, int max, Func<string?, int, IReadOnlyList<KeyValuePair<string, byte[]>>> stored)
+        OmapRange range, int max, Func<int, IReadOnlyList<KeyValuePair<string, byte[]>>> stored)
     {
         // Each removed entry may hide one stored entry, so read that many more.
         int hidden = _changes?.Count ?? 0;
         var merged = new SortedDictionary<string, ReadOnlyMemory<byte>?>(Utf8Order.Instance);
         if (!Cleared)
         {
-            foreach (var (key, value) in stored(after, (int)Math.Min(int.MaxValue, (long)max + hidden)))
+            foreach (var (key, value) in stored((int)Math.Min(int.MaxValue, (long)max + hidden)))
             {
                 merged[key] = value;
             }
@@ -54,13 +52,13 @@ internal sealed class KeyValueOverlay
 
         foreach (var (key, value) in _changes ?? [])
         {
-            if (after is null || Utf8Order.Instance.Compare(key, after) > 0)
+            if (range.Contains(key))
             {
                 merged[key] = value;
             }
         }
 
-        return merged.Where(static e => e.Value is not null).Take(max)
+        return (range.IsReverse ? merged.Reverse() : merged).Where(static e => e.Value is not null).Take(max)
             .Select(static e => KeyValuePair.Create(e.Key, e.Value!.Value)).ToList();
     }
 

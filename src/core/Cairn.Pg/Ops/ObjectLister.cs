@@ -65,6 +65,16 @@ public static class ObjectLister
         return new StepResult(OpStatus.Ok) { Objects = found };
     }
 
+    public static StepResult ListIntents(IObjectCatalog catalog, PgId pg, ListIntentsOp op)
+    {
+        static bool IsIntent(ObjectId id) => id.Snapshot == ObjectId.Head && StripeNamespace.FindIntentParent(id.Namespace) is not null;
+        IReadOnlyList<ObjectId> page = catalog.ListByNamespace(pg, op.After, Batch, static id => !IsIntent(id));
+        return new StepResult(OpStatus.Ok)
+        {
+            Objects = [.. page.Where(IsIntent)], More = page.Count == Batch, ListedTo = page.Count == Batch ? page[^1] : null,
+        };
+    }
+
     /// <param name="isMissing">Whether an object is missing on the primary. Such an object still exists.</param>
     public static StepResult GetExistenceBitmap(IObjectCatalog catalog, PgId pg, FindObjectsOp op, Func<ObjectId, bool> isMissing)
     {

@@ -18,6 +18,14 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
 
     public Eversion Version { get; private set; }
 
+    /// <summary>The sender's entity and client ID.</summary>
+    public (string Entity, ulong Client) Caller { get; set; }
+
+    public IReadOnlyList<ObjectOp> Steps { get; set; } = [];
+
+    /// <summary>What range removals have added to the transaction, which validation could not know.</summary>
+    public long RemovedKeyBytes { get; set; }
+
     public long NowUnixMs { get; private set; }
 
     /// <summary>The object's stat: the stored one until a step changes the object, and this operation's after that.</summary>
@@ -104,5 +112,37 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
 
         bytes = target.Data.ApplyChanges(offset, (int)length, storedBytes);
         return true;
+    }
+
+    /// <summary>Values that are read but not returned count as well, so that they cannot make a small request expensive.</summary>
+    public OpError? ReserveDiscardedValues(List<KeyValuePair<string, ReadOnlyMemory<byte>>> entries) =>
+        ReserveReplyBytes(entries.Sum(static e => (long)e.Value.Length));
+
+    /// <summary>Reads the first entries of a range, in batches, so that it loads little more than the limit for a page.</summary>
+    /// <returns>Whether the range has more.</returns>
+    public bool ReadOmapPage(OmapRange range, int max, out List<KeyValuePair<string, ReadOnlyMemory<byte>>> page)
+    {
+        const int BatchEntries = 128;
+        (page, max) = ([], Math.Min(max, Limits.MaxOmapEntries));
+        for (long bytes = 0; ; range = range.After(page[^1].Key))
+        {
+            int count = Math.Min(BatchEntries, max + 1 - page.Count);
+            IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> batch = Object.ListOmap(range, count);
+            foreach (KeyValuePair<string, ReadOnlyMemory<byte>> entry in batch)
+            {
+                bytes += StepValidator.GetAttributeBytes(entry.Key, entry.Value.Length);
+                if (page.Count == max || (bytes > Limits.MaxOmapRangeBytes && page.Count > 0))
+                {
+                    return true;
+                }
+
+                page.Add(entry);
+            }
+
+            if (batch.Count < count)
+            {
+                return false;
+            }
+        }
     }
 }

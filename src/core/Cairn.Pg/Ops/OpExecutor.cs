@@ -21,6 +21,7 @@ public sealed class OpExecutor
 
     private readonly WorkingObject _object;
     private readonly OpContext _context;
+    private readonly LeaseStepExecutor? _leases;
 
     /// <param name="catalog">The catalog, which must reflect every earlier transaction of the PG.</param>
     public OpExecutor(IObjectCatalog catalog, PgId pg, Func<OpLimits> limits)
@@ -28,6 +29,9 @@ public sealed class OpExecutor
         _object = new WorkingObject(catalog, pg);
         _context = new OpContext(_object, limits);
     }
+
+    internal OpExecutor(IObjectCatalog catalog, PgId pg, Func<OpLimits> limits, LeaseTable leases)
+        : this(catalog, pg, limits) => _leases = new LeaseStepExecutor(_context, leases);
 
     /// <summary>Executes steps that have passed <see cref="OpValidator.Validate"/>.</summary>
     /// <param name="version">The version the object gets if the operation changes it.</param>
@@ -46,15 +50,18 @@ public sealed class OpExecutor
         long nowUnixMs,
         StoreTransaction transaction,
         FetchedData? fetched = null,
-        ulong newestSnapshot = 0)
+        ulong newestSnapshot = 0,
+        (string Entity, ulong Client) caller = default)
     {
+        (_context.Caller, _context.Steps, _context.RemovedKeyBytes) = (caller, steps, 0);
         _context.Start(id, version, nowUnixMs, fetched, newestSnapshot);
-        StepResult[] results = steps.Count == 1 && steps[0].IsWrite ? SingleOkResult : new StepResult[steps.Count];
+        StepResult[] results = steps.Count == 1 && (steps[0].Traits & (StepTraits.Writes | StepTraits.ReturnsResult)) == StepTraits.Writes
+            ? SingleOkResult
+            : new StepResult[steps.Count];
         for (int i = 0; i < steps.Count; i++)
         {
             StepResult result = StepResult.Done;
-            OpError? fault = StripedObjectGuard.Check(steps[i], steps, _object)
-                ?? (steps[i].IsWrite ? WriteStepExecutor.Apply(steps[i], _context) : ReadStepExecutor.Run(steps[i], _context, out result));
+            OpError? fault = StripedObjectGuard.Check(steps[i], steps, _object) ?? Run(steps[i], ref result);
             if (fault is null)
             {
                 if (results != SingleOkResult)
@@ -86,6 +93,11 @@ public sealed class OpExecutor
             : CreateSuccess(results, transaction);
     }
 
+    private OpError? Run(ObjectOp step, ref StepResult result) =>
+        (step.Traits & StepTraits.Extended) != 0 && _leases is not null && _leases.TryRun(step, ref result, out OpError? fault) ? fault
+        : step.IsWrite ? WriteStepExecutor.Apply(step, _context, ref result)
+        : ReadStepExecutor.Run(step, _context, out result);
+
     private OpOutcome CreateFailure(OpError fault) =>
         new()
     {
@@ -111,8 +123,9 @@ public sealed class OpExecutor
             Mutated = mutated,
             Prior = _object.Stored?.Version ?? Eversion.Zero,
             IsFullyRemoved = mutated && !_object.Exists && !_object.HasClones,
+            WasRemoved = _object.WasRemoved,
             Before = _object.Before,
-            After = _object.Exists ? _context.Stat : null,
+            After = _object.KeepsUserVersion ? _object.Before : _object.Exists ? _context.Stat : null,
         };
     }
 }

@@ -40,6 +40,9 @@ public sealed class OpOutcome
     /// <summary>Whether the object was removed and has no clones left.</summary>
     public bool IsFullyRemoved { get; init; }
 
+    /// <summary>Whether a step removed the object, even if a later one created it again.</summary>
+    public bool WasRemoved { get; init; }
+
     /// <summary>The object before the operation, or null if it did not exist.</summary>
     public ObjectStat? Before { get; init; }
 

@@ -1,4 +1,8 @@
+using System.Buffers;
+using System.IO.Hashing;
+using Cairn.Common;
 using Cairn.Objects;
+using Cairn.Objects.Binary;
 using Cairn.Objects.Operations;
 
 namespace Cairn.Pg.Ops;
@@ -25,6 +29,8 @@ internal static class ReadStepExecutor
                 return MapAllocatedRanges(s, context, ref result);
             case ListChangedExtentsOp s:
                 return MapChangedRanges(s, context, ref result);
+            case ChecksumOp s:
+                return Checksum(s, context, ref result);
             case StatOp:
                 result = new StepResult(OpStatus.Ok) { Stat = context.Stat };
                 return null;
@@ -70,6 +76,42 @@ internal static class ReadStepExecutor
         }
 
         return null;
+    }
+
+    private static OpError? Checksum(ChecksumOp step, OpContext context, ref StepResult result)
+    {
+        if (Read(new ReadOp(step.Offset, step.Length), context, ref result) is { } fault)
+        {
+            return fault;
+        }
+
+        ReadOnlySpan<byte> data = result.Data.Span;
+        int chunk = step.ChunkBytes > 0 ? step.ChunkBytes : Math.Max(data.Length, 1);
+        long count = step.ChunkBytes > 0 ? (data.Length + (long)chunk - 1) / chunk : 1;
+        if (count > ChecksumOp.MaxChunks)
+        {
+            return new(OpStatus.TooLarge, $"the range has {count} chunks, which exceeds the limit of {ChecksumOp.MaxChunks}");
+        }
+
+        ArrayBufferWriter<byte> sums = new();
+        var writer = new ByteWriter(sums);
+        for (int i = 0; i < count; i++)
+        {
+            ReadOnlySpan<byte> part = data.Slice(i * chunk, Math.Min(chunk, data.Length - (i * chunk)));
+            if (step.Algorithm == ChecksumKind.XxHash64)
+            {
+                writer.WriteUInt64(XxHash64.HashToUInt64(part, (long)step.Seed));
+            }
+            else
+            {
+                writer.WriteUInt32(step.Algorithm == ChecksumKind.Crc32C
+                    ? Crc32C.Append((uint)step.Seed, part)
+                    : XxHash32.HashToUInt32(part, (int)step.Seed));
+            }
+        }
+
+        result = new StepResult(OpStatus.Ok) { Data = sums.WrittenMemory };
+        return context.ReserveReplyBytes(sums.WrittenCount);
     }
 
     private static OpError? MapAllocatedRanges(ListExtentsOp step, OpContext context, ref StepResult result)
@@ -134,20 +176,11 @@ internal static class ReadStepExecutor
 
     private static OpError? OmapGetRange(OmapGetRangeOp step, OpContext context, ref StepResult result)
     {
-        int max = Math.Min(step.Max, context.Limits.MaxOmapEntries);
-        IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> values = context.Object.GetOmapRange(step.After, max + 1);
-        int count = 0;
-        for (long bytes = 0; count < Math.Min(max, values.Count); count++)
-        {
-            bytes += StepValidator.GetAttributeBytes(values[count].Key, values[count].Value.Length);
-            if (bytes > context.Limits.MaxOmapRangeBytes && count > 0)
-            {
-                break;
-            }
-        }
-
-        bool more = values.Count > count;
-        return SetKeyValueResult(more ? values.Take(count).ToList() : values, more, context, ref result);
+        OmapRange range = OmapRange.FromPrefix(step.Prefix, step.IsReverse).After(step.After);
+        bool more = context.ReadOmapPage(range, step.Max, out List<KeyValuePair<string, ReadOnlyMemory<byte>>> values);
+        return !step.KeysOnly ? SetKeyValueResult(values, more, context, ref result)
+            : context.ReserveDiscardedValues(values) ?? SetKeyValueResult(
+                values.ConvertAll(static e => KeyValuePair.Create(e.Key, ReadOnlyMemory<byte>.Empty)), more, context, ref result);
     }
 
     private static OpError? SetKeyValueResult(

@@ -7,8 +7,8 @@ using Cairn.Objects.Transactions;
 namespace Cairn.Pg.Ops;
 
 /// <summary>
-/// The version that clients see: that of the object's last write. Snapshot trimming must advance the stored version, because recovery
-/// compares it. It therefore records the user version in a hidden xattr, which recovery, scrub and cloning treat like any other.
+/// The version that clients see: that of the object's last write. Snapshot trimming, locks and watches must advance the stored version,
+/// because recovery compares it. They record the user version in a hidden xattr, which recovery, scrub and cloning treat like any other.
 /// </summary>
 /// <remarks>
 /// The xattr holds the stored version that it applies to, and then the user version, so a later write need not remove it. Source: Ceph,
@@ -22,7 +22,7 @@ internal static class UserVersion
     /// <param name="id">The object's head or one of its clones.</param>
     public static Eversion Get(IObjectCatalog catalog, PgId pg, ObjectId id, in ObjectStat stat)
     {
-        if (!stat.HasSnapshotHistory || catalog.GetXattr(pg, id, Xattr) is not { } value)
+        if (catalog.GetXattr(pg, id, Xattr) is not { } value)
         {
             return stat.Version;
         }

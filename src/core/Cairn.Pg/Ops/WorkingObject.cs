@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 
 namespace Cairn.Pg.Ops;
@@ -39,6 +40,12 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     /// <summary>Whether an xattr was set, so that the xattrs' total size may have grown.</summary>
     public bool HasSetXattrs { get; private set; }
 
+    /// <inheritdoc cref="OpOutcome.WasRemoved"/>
+    public bool WasRemoved { get; private set; }
+
+    /// <summary>Whether only the locks and watches of an existing object change, which clients do not see as a new version.</summary>
+    public bool KeepsUserVersion { get; private set; }
+
     public long XattrBytes => GetXattrs().Sum(static x => StepValidator.GetAttributeBytes(x.Key, x.Value.Length));
 
     /// <param name="newestSnapshot">The newest snapshot of the object's namespace, or 0 if there is none.</param>
@@ -54,7 +61,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         _xattrs.Reset();
         _omap.Reset();
         _mutations.Clear();
-        HasSetXattrs = false;
+        HasSetXattrs = WasRemoved = KeepsUserVersion = false;
     }
 
     public void Touch()
@@ -90,7 +97,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 
     public void Remove()
     {
-        Exists = false;
+        (Exists, WasRemoved) = (false, true);
         Size = 0;
         _data.Truncate(0);
         _xattrs.Clear();
@@ -118,10 +125,21 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         _mutations.Add(new SetXattr(Id, name, value));
     }
 
+    /// <param name="leases">The value of <see cref="ObjectLimits.LeaseXattr"/>, which is removed if this is empty.</param>
+    public void SetLeases(byte[] leases)
+    {
+        (KeepsUserVersion, Exists) = (Exists, true);
+        _mutations.Add(
+            leases.Length > 0 ? new SetXattr(Id, ObjectLimits.LeaseXattr, leases) : new RemoveXattr(Id, ObjectLimits.LeaseXattr));
+    }
+
+    /// <summary>Removes the xattrs that clients can see.</summary>
     public void ClearXattrs()
     {
+        ReadOnlyMemory<byte>? leases = GetXattr(ObjectLimits.LeaseXattr);
         _xattrs.Clear();
         _mutations.Add(new ClearXattrs(Id));
+        _mutations.AddRange(leases is { } kept ? [new SetXattr(Id, ObjectLimits.LeaseXattr, kept)] : []);
     }
 
     public void RemoveXattr(string name)
@@ -170,7 +188,12 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
             return;
         }
 
-        transaction.Add(new SetVersion(Id, version, nowUnixMs));
+        if (KeepsUserVersion)
+        {
+            transaction.Add(UserVersion.Preserve(catalog, pg, Id, Stored!.Value, version));
+        }
+
+        transaction.Add(new SetVersion(Id, version, KeepsUserVersion ? Stored!.Value.ModifiedUnixMs : nowUnixMs));
         ulong before = Stored?.Since ?? 0;
         ulong since = NeedsClone || (Before is null && Exists) ? Math.Max(before, _newestSnapshot) : before;
         ulong stored = _mutations is [RemoveObject, ..] ? 0 : before; // Removing and recreating an object resets this value in the store.
@@ -188,7 +211,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         Before is { } before ? ObjectCloneQuery.ListChangesSince(catalog, pg, (Id, before), since) : [];
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredXattrs(ObjectId clone) =>
-        [.. catalog.GetXattrs(pg, clone).Where(static x => x.Key != UserVersion.Xattr)];
+        [.. catalog.GetXattrs(pg, clone).Where(static x => x.Key is not (UserVersion.Xattr or ObjectLimits.LeaseXattr))];
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetStoredOmap(ObjectId clone, int max) => catalog.GetOmapRange(pg, clone, null, max);
 
@@ -205,14 +228,14 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         _xattrs.TryGet(name, out ReadOnlyMemory<byte>? value) ? value : ToMemory(catalog.GetXattr(pg, Id, name));
 
     public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> GetXattrs() =>
-        _xattrs.GetRange(null, int.MaxValue, (_, _) => GetStoredXattrs(Id));
+        _xattrs.GetRange(new OmapRange("", null), int.MaxValue, _ => GetStoredXattrs(Id));
 
     /// <returns>Null if the key does not exist.</returns>
     public ReadOnlyMemory<byte>? GetOmap(string key) =>
         _omap.TryGet(key, out ReadOnlyMemory<byte>? value) ? value : ToMemory(catalog.GetOmap(pg, Id, key));
 
-    public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> GetOmapRange(string? after, int max) =>
-        _omap.GetRange(after, max, (from, count) => catalog.GetOmapRange(pg, Id, from, count));
+    public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> ListOmap(OmapRange range, int max) =>
+        _omap.GetRange(range, max, count => catalog.ListOmap(pg, Id, range, count));
 
     // The type is spelled out because a plain null would convert, as an array, to an empty memory.
     private static ReadOnlyMemory<byte>? ToMemory(byte[]? bytes) => bytes is null ? default(ReadOnlyMemory<byte>?) : bytes;

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 
@@ -13,7 +14,7 @@ internal static class WriteStepExecutor
     private const int MaxRestoreRanges = 4096;
 
     /// <returns>Null if the step succeeded.</returns>
-    public static OpError? Apply(ObjectOp step, OpContext context)
+    public static OpError? Apply(ObjectOp step, OpContext context, ref StepResult result)
     {
         switch (step)
         {
@@ -21,6 +22,8 @@ internal static class WriteStepExecutor
                 return Create(s, context);
             case WriteOp s:
                 return Write(s.Offset, s.Data, context);
+            case WriteSameOp s:
+                return Write(s.Offset, Repeat(s.Pattern.Span, (int)s.Length), context);
             case WriteFullOp s:
                 return WriteFull(s, context);
             case AppendOp s:
@@ -44,6 +47,10 @@ internal static class WriteStepExecutor
                 return OmapSet(s, context);
             case OmapRemoveKeysOp s:
                 return OmapRemoveKeys(s, context);
+            case OmapRemoveRangeOp s:
+                return OmapRemoveRange(s, context);
+            case OmapAddOp s:
+                return OmapAdd(s, context, ref result);
             case OmapClearOp:
                 return OmapClear(context);
             default:
@@ -86,6 +93,18 @@ internal static class WriteStepExecutor
         }
 
         return null;
+    }
+
+    private static byte[] Repeat(ReadOnlySpan<byte> pattern, int length)
+    {
+        byte[] data = GC.AllocateUninitializedArray<byte>(length);
+        pattern[..Math.Min(length, pattern.Length)].CopyTo(data);
+        for (int filled = pattern.Length; filled < length; filled *= 2)
+        {
+            data.AsSpan(0, Math.Min(filled, length - filled)).CopyTo(data.AsSpan(filled));
+        }
+
+        return data;
     }
 
     private static OpError? WriteFull(WriteFullOp step, OpContext context)
@@ -248,6 +267,41 @@ internal static class WriteStepExecutor
             context.Object.RemoveOmap(key);
         }
 
+        return null;
+    }
+
+    private static OpError? OmapRemoveRange(OmapRemoveRangeOp step, OpContext context)
+    {
+        bool more = context.ReadOmapPage(new OmapRange(step.From, step.To), int.MaxValue, out var entries);
+        context.RemovedKeyBytes += entries.Sum(static e => StepValidator.GetAttributeBytes(e.Key, 0));
+        OpLimits limits = context.Limits;
+        return more || context.RemovedKeyBytes + context.Steps.Sum(StepValidator.GetAttributeBytes) > limits.MaxAttributeBytes
+            ? new(
+                OpStatus.TooLarge,
+                $"the range has more than {limits.MaxOmapEntries} keys, {limits.MaxAttributeBytes} bytes of keys or "
+                + $"{limits.MaxOmapRangeBytes} bytes in total")
+            : context.ReserveDiscardedValues(entries)
+                ?? OmapRemoveKeys(new OmapRemoveKeysOp([.. entries.Select(static e => e.Key)]), context);
+    }
+
+    private static OpError? OmapAdd(OmapAddOp step, OpContext context, ref StepResult result)
+    {
+        ReadOnlyMemory<byte> stored = context.Object.GetOmap(step.Key) ?? new byte[sizeof(long)];
+        if (stored.Length != sizeof(long))
+        {
+            return new(OpStatus.InvalidArgument, $"the value has {stored.Length} bytes, so it is not a 64-bit number");
+        }
+
+        Int128 sum = (Int128)BinaryPrimitives.ReadInt64LittleEndian(stored.Span) + step.Delta;
+        if (sum != (long)sum)
+        {
+            return new(OpStatus.InvalidArgument, "the sum does not fit in 64 bits");
+        }
+
+        byte[] value = new byte[sizeof(long)];
+        BinaryPrimitives.WriteInt64LittleEndian(value, (long)sum);
+        context.Object.SetOmap(step.Key, value);
+        result = new StepResult(OpStatus.Ok) { Data = value };
         return null;
     }
 

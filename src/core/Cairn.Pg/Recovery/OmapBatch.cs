@@ -1,4 +1,5 @@
 using Cairn.Objects;
+using Cairn.Objects.Operations;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Ops;
 using Cairn.Pg.Storage;

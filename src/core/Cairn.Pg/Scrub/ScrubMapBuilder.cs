@@ -1,4 +1,3 @@
-using System.Text;
 using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
@@ -223,7 +222,7 @@ internal sealed class ScrubMapBuilder
     // Include the lengths to distinguish "ab"+"c" from "a"+"bc".
     private uint AppendToDigest(uint digest, KeyValuePair<string, byte[]> entry)
     {
-        byte[] name = Encoding.UTF8.GetBytes(entry.Key);
+        byte[] name = OmapKeyEncoding.GetBytes(entry.Key);
         Span<byte> lengths = stackalloc byte[8];
         BitConverter.TryWriteBytes(lengths, name.Length);
         BitConverter.TryWriteBytes(lengths[4..], entry.Value.Length);

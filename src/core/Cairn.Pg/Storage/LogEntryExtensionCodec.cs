@@ -1,5 +1,6 @@
 using Cairn.Objects.Binary;
 using Cairn.Pg.Log;
+using Google.Protobuf;
 
 namespace Cairn.Pg.Storage;
 
@@ -17,19 +18,45 @@ internal static class LogEntryExtensionCodec
     /// <summary>Reserved flag: the change's effect on the object's snapshots follows. Object and snapshots form one unit.</summary>
     private const byte Snapshots = 8;
 
+    /// <summary>Precedes the flags if the entry has results. No entry has any until all OSDs support them.</summary>
+    private const byte ResultsTag = 16;
+
     private const int MaxRanges = 1 << 16;
 
     public static void Write(ByteWriter writer, LogEntry entry)
     {
         writer.WriteUInt32(entry.Request.Sender);
+        WriteResults(writer, entry.Results);
         Write(writer, entry.Changes);
     }
 
     public static LogEntry ReadExtensions(LogEntry entry, ref ByteReader reader) => entry with
     {
         Request = entry.Request with { Sender = PgCodec.ReadSender(ref reader) },
+        Results = ReadResults(ref reader),
         Changes = reader.Remaining > 0 ? ReadChanges(ref reader) : ObjectChanges.All,
     };
+
+    public static void WriteResults(ByteWriter writer, ByteString? results)
+    {
+        if (results is not null)
+        {
+            writer.WriteByte(ResultsTag);
+            writer.WriteBytes(results.Span);
+        }
+    }
+
+    public static ByteString? ReadResults(ref ByteReader reader)
+    {
+        ByteReader ahead = reader;
+        if (ahead.Remaining == 0 || ahead.ReadByte() != ResultsTag)
+        {
+            return null;
+        }
+
+        reader = ahead;
+        return ByteString.CopyFrom(reader.ReadBytes());
+    }
 
     public static void Write(ByteWriter writer, ObjectChanges changes)
     {
@@ -60,7 +87,7 @@ internal static class LogEntryExtensionCodec
         writer.WriteVarUInt(keys is null ? 0 : (ulong)keys.Count + 1);
         foreach (string key in keys ?? [])
         {
-            writer.WriteString(key);
+            writer.WriteOmapKey(key);
         }
     }
 
@@ -70,7 +97,7 @@ internal static class LogEntryExtensionCodec
         string[]? keys = reader.Remaining > 0 && reader.ReadCount(MaxRanges) is > 0 and var count ? new string[count - 1] : null;
         for (int i = 0; i < keys?.Length; i++)
         {
-            keys[i] = reader.ReadString();
+            keys[i] = reader.ReadOmapKey();
         }
 
         return keys;

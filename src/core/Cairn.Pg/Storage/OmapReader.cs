@@ -1,4 +1,5 @@
 using Cairn.Objects;
+using Cairn.Objects.Transactions;
 
 namespace Cairn.Pg.Storage;
 

@@ -227,15 +227,19 @@ internal static class PgCodec
     public static DupEntry ReadStoredDup(ref ByteReader reader)
     {
         DupEntry dup = ReadDup(ref reader);
-        return dup with { Request = dup.Request with { Sender = ReadSender(ref reader) } };
+        return dup with
+        {
+            Request = dup.Request with { Sender = ReadSender(ref reader) }, Results = LogEntryExtensionCodec.ReadResults(ref reader),
+        };
     }
 
-    /// <summary>Writes the sender after a stored dup. Older releases wrote nothing there.</summary>
-    public static void WriteSender(ByteWriter writer, RequestId request)
+    /// <summary>Writes the sender and the results after a stored dup. Older releases wrote nothing there.</summary>
+    public static void WriteExtensions(ByteWriter writer, DupEntry dup)
     {
-        if (request.Sender != 0)
+        if (dup.Request.Sender != 0 || dup.Results is not null)
         {
-            writer.WriteUInt32(request.Sender);
+            writer.WriteUInt32(dup.Request.Sender);
+            LogEntryExtensionCodec.WriteResults(writer, dup.Results);
         }
     }
 

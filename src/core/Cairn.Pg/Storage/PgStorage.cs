@@ -83,7 +83,7 @@ internal static class PgStorage
         var writer = new ByteWriter(buffer);
         writer.WriteByte(DupTag);
         PgCodec.Write(writer, dup);
-        PgCodec.WriteSender(writer, dup.Request);
+        PgCodec.WriteExtensions(writer, dup);
         transaction.Add(new SetLog(dup.Version, buffer.WrittenSpan.ToArray()));
     }
 

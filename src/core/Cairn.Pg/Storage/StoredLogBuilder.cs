@@ -33,7 +33,7 @@ internal sealed class StoredLogBuilder(Eversion head, FastInfo info)
         // A trimmed entry stays in the store unchanged, and serves as a dup until that is trimmed too.
         int trimmed = _entries.FindIndex(e => e.Version > Info.Tail);
         trimmed = trimmed < 0 ? _entries.Count : trimmed;
-        _dups.AddRange(_entries.Take(trimmed).Select(static e => new DupEntry(e.Version, e.Request, e.Status)));
+        _dups.AddRange(_entries.Take(trimmed).Select(static e => e.ToDup()));
         _dups.Sort(static (a, b) => a.Version.CompareTo(b.Version));
         return new LogSegment(Info.Tail, Head, _entries.GetRange(trimmed, _entries.Count - trimmed), _dups);
     }

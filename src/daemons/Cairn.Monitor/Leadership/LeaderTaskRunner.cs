@@ -157,6 +157,7 @@ internal sealed class LeaderTaskRunner(
         }));
         changes.AddRange(leaderState.ReadStats((stats, _) => OsdFeatureLevelDetector.FindChanges(state, map, stats))
             .Select(update => new Change { OsdFeatureLevel = update }));
+        changes.AddRange(OsdFeatureLevelDetector.FindRequiredLevel(state, map) is { } level ? [level] : []);
         changes.AddRange(QuotaEvaluator.Evaluate(map, () => GetPgViews(map)).Select(full => new Change { PoolFull = full }));
         changes.AddRange(
             PurgeCompletionDetector.Evaluate(map, () => GetPgViews(map)).Select(purged => new Change { NamespacesRemoved = purged }));

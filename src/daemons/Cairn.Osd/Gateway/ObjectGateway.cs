@@ -19,6 +19,8 @@ namespace Cairn.Osd.Gateway;
 /// </summary>
 internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServiceBase
 {
+    private const uint MaxListPage = 1000;
+
     /// <summary>How long to wait before checking the map again while the PG has no primary or a new map is pending.</summary>
     private static readonly TimeSpan MapPollInterval = TimeSpan.FromMilliseconds(50);
 
@@ -73,6 +75,64 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         }
     }
 
+    public override async Task<ListReply> List(ListRequest request, ServerCallContext context)
+    {
+        ListPosition position = ListPosition.Start;
+        if (request.Cursor.Length > 0 ? !ListPosition.TryParse(request.Cursor, out position)
+            : request.Slice >= Math.Max(1, request.SliceCount) || request.SliceCount > int.MaxValue)
+        {
+            throw new RpcException(new Status(StatusCode.InvalidArgument, "the cursor or the slice is invalid"));
+        }
+
+        position = request is { Cursor: "", SliceCount: > 1 } ? position.Slice((int)request.Slice, (int)request.SliceCount) : position;
+        PgId pg = position.GetPg(GetPool(daemon.Maps.Newest, request.Pool));
+        OsdOpRequest op = new()
+        {
+            Pool = pg.Pool, PgSeed = pg.Seed, Client = (ulong)Random.Shared.NextInt64(), Steps = { CreateStep(request, position) },
+        };
+        OperateReply reply = await Operate(new OperateRequest { Op = op }, context);
+        if (reply.Reply is not { Results: [var page] })
+        {
+            return new ListReply { Redirect = reply.Redirect, Status = reply.Reply?.Status ?? 0, Message = reply.Reply?.Message ?? "" };
+        }
+
+        ObjectId ToId(ObjectName o) => o.Name == "" ? ObjectId.CreateCursorBefore(pg.Pool, o.Hash) : new(pg.Pool, o.Namespace, o.Name);
+        Objects.Operations.StepResult result = new(Objects.Operations.OpStatus.Ok)
+        {
+            Objects = [.. page.Objects.Select(ToId)], More = page.More, ListedTo = page.NextCursor is { } to ? ToId(to) : null,
+        };
+        ListPosition next = position.Advance(result, pg, GetPool(daemon.Maps.Newest, pg.Pool));
+        return new ListReply
+        {
+            Objects = { page.Objects.TakeWhile(o => !position.IsAtEnd && ToId(o).SortHash < position.To) },
+            Cursor = next.IsAtEnd ? "" : next.ToString(),
+        };
+    }
+
+    private static OpStep CreateStep(ListRequest request, ListPosition position)
+    {
+        OpStep step = new() { Code = OpStep.Types.Code.ListObjects, Max = request.Max is 0 or > MaxListPage ? MaxListPage : request.Max };
+        if (position.GetCursor(request.Pool) is { } after)
+        {
+            step.After = new ObjectName { Namespace = after.Namespace, Name = after.Name, Hash = after.Name == "" ? after.Hash : 0 };
+        }
+
+        if (request.HasNamespace)
+        {
+            step.Name = request.Namespace;
+        }
+
+        if (request.HasSnapshot)
+        {
+            step.Snapshot = request.Snapshot;
+        }
+
+        return step;
+    }
+
+    private static Pool GetPool(OsdMap map, long id) => map.Pools.GetValueOrDefault(id)
+        ?? throw new RpcException(new Status(StatusCode.NotFound, $"pool {id} does not exist"), ErrorCode.PoolNotFound.ToTrailers());
+
     /// <returns>Null if the PG has moved to another OSD in the meantime.</returns>
     private async Task<OperateReply?> ExecuteLocallyAsync(OsdMap map, PgId pg, OperateRequest request, ServerCallContext context)
     {
@@ -109,11 +169,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
 
     private static PgId ResolvePg(OsdMap map, OsdOpRequest op)
     {
-        if (!map.Pools.TryGetValue(op.Pool, out Pool? pool))
-        {
-            throw new RpcException(new Status(StatusCode.NotFound, $"pool {op.Pool} does not exist"), ErrorCode.PoolNotFound.ToTrailers());
-        }
-
+        Pool pool = GetPool(map, op.Pool);
         if (op.Object is { } name)
         {
             return map.ObjectToPg(op.Pool, ObjectHash.Compute(name.Namespace, name.Name));

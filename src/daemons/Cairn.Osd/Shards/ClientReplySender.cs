@@ -1,3 +1,5 @@
+using Cairn.Maps;
+using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects.Operations;
 using Cairn.Osd.Tracing;
@@ -12,10 +14,14 @@ internal sealed class ClientReplySender(
 {
     private readonly List<ReadOnlyMemory<byte>> _data = [];
 
+    /// <summary>The operations that wait for other clients. See <see cref="ParkClientOp"/>.</summary>
+    private readonly Dictionary<long, (IFrameSink Connection, Epoch MapEpoch)> _parked = [];
+
     public void SendReply(long token, OsdOpReply reply)
     {
         if (!requestTable.TryRemove(token, out ClientRequest? request))
         {
+            _ = _parked.Remove(token, out var parked) && parked.Connection.Send(new OsdOpReplyFrame(reply));
             return;
         }
 
@@ -39,6 +45,20 @@ internal sealed class ClientReplySender(
             uint backoff = drop.IsBackoff ? host.IssueBackoff(request) : 0;
             request.Connection.Send(new OpRejectedFrame(drop.Id, request.Op.MapEpoch, drop.MapEpoch, backoff));
             tracer.OnFinished(request, null);
+            requestTable.Release(request);
+        }
+        else if (_parked.Remove(drop.ConnectionToken, out var parked))
+        {
+            parked.Connection.Send(new OpRejectedFrame(drop.Id, parked.MapEpoch, drop.MapEpoch));
+        }
+    }
+
+    public void Park(long token)
+    {
+        if (requestTable.TryRemove(token, out ClientRequest? request))
+        {
+            _parked.Add(token, (request.Connection, request.Op.MapEpoch));
+            tracer.OnFinished(request, OpStatus.Ok);
             requestTable.Release(request);
         }
     }

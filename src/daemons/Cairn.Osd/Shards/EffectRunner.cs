@@ -55,6 +55,9 @@ internal sealed class EffectRunner(
             case DropClientOp drop:
                 _replies.Reject(host, drop);
                 break;
+            case ParkClientOp park:
+                _replies.Park(park.ConnectionToken);
+                break;
             case ReadData read:
                 disk.ScheduleRead(pg, read);
                 break;

@@ -155,11 +155,15 @@ internal sealed class RequestDispatcher(
         bool isCostly = op.Object is null || op.Steps.Count > MaxSimpleSteps;
         for (int i = 0; i < op.Steps.Count && !isCostly; i++)
         {
-            isCostly = op.Steps[i] is OmapGetRangeOp or OmapGetKeysOp or GetXattrsOp or ListExtentsOp or ListChangedExtentsOp;
+            isCostly = op.Steps[i] is OmapGetRangeOp or OmapGetKeysOp or GetXattrsOp or ListExtentsOp or ListChangedExtentsOp
+                or OmapRemoveRangeOp or ChecksumOp or WriteSameOp or NotifyOp;
         }
 
         return isCostly;
     }
+
+    private static int GetRepeatedBytes(OsdOp op) => op.Steps is [WriteOp] ? 0
+        : (int)Math.Min(op.Steps.OfType<WriteSameOp>().Sum(static s => s.ReplyBytes), Objects.ObjectLimits.MaxWriteSameBytes);
 
     private void DispatchToPg(ClientRequest request, PgHost host, ClientPermissions caps)
     {
@@ -185,7 +189,7 @@ internal sealed class RequestDispatcher(
         if (op.IsWrite && host.LastToken != before)
         {
             // A full store logs a rejection instead of the data. If that counted, clients that retry would keep it full.
-            space.AccountForWrite(space.IsFull ? 0 : request.Payload.Length);
+            space.AccountForWrite(space.IsFull ? 0 : request.Payload.Length + GetRepeatedBytes(op));
             shard.Tracer.OnSubmitted(request, host.LastToken);
         }
 

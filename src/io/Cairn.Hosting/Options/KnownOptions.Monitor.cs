@@ -180,5 +180,10 @@ public static partial class KnownOptions
         {
             Min = 0.1, Max = 86400,
         },
+        new("mon_stripe_cleanup_interval", OptionKind.Duration, "5m",
+            "Interval at which the leader removes the data that dead writers of striped objects have left.")
+        {
+            Min = 1, Max = 86400,
+        },
     ];
 }

@@ -10,6 +10,8 @@ namespace Cairn.Store.Catalog;
 /// <summary>Builds keys whose bytes sort like their fields. The buffer is reused, so each key replaces the previous one.</summary>
 internal sealed class RecordKey
 {
+    public const byte Escaped = 0xfe;
+
     private byte[] _bytes = new byte[128];
     private int _length;
 
@@ -51,14 +53,23 @@ internal sealed class RecordKey
         return this;
     }
 
-    /// <summary>Appends UTF-8 with one added to each byte, which never overflows, so that a zero can end the text.</summary>
+    /// <summary>
+    /// Appends the bytes of a name or an omap key with one added to each, so that a zero can end the text. The two highest bytes, which
+    /// UTF-8 never has, become 0xff followed by 1 or 2.
+    /// </summary>
     public RecordKey Text(string text)
     {
-        Span<byte> target = Reserve(Encoding.UTF8.GetMaxByteCount(text.Length) + 1);
-        int length = Encoding.UTF8.GetBytes(text, target);
-        foreach (ref byte b in target[..length])
+        Span<byte> target = Reserve((3 * text.Length) + 1);
+        int count = OmapKeyEncoding.GetBytes(text, target);
+        int length = count + (count == text.Length && Ascii.IsValid(text) ? 0 : target[..count].CountAny(Escaped, byte.MaxValue));
+        for (int from = count - 1, to = length - 1; from >= 0; from--)
         {
-            b++;
+            byte b = target[from];
+            target[to--] = (byte)(b < Escaped ? b + 1 : b - Escaped + 1);
+            if (b >= Escaped)
+            {
+                target[to--] = byte.MaxValue;
+            }
         }
 
         target[length] = 0;
@@ -127,16 +138,18 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
         return hash;
     }
 
+    /// <summary>Reads a text, which may be cut off, as in a separator of the index.</summary>
     public string ReadText()
     {
-        int length = _rest.IndexOf((byte)0);
-        Span<byte> utf8 = length <= 256 ? stackalloc byte[length] : new byte[length];
-        for (int i = 0; i < length; i++)
+        int end = _rest.IndexOf((byte)0) is >= 0 and var zero ? zero : _rest.Length;
+        Span<byte> bytes = end <= 256 ? stackalloc byte[end] : new byte[end];
+        int length = 0;
+        for (int i = 0; i < end && (_rest[i] != byte.MaxValue || i + 1 < end); i++)
         {
-            utf8[i] = (byte)(_rest[i] - 1);
+            bytes[length++] = (byte)(_rest[i] == byte.MaxValue ? RecordKey.Escaped + _rest[++i] - 1 : _rest[i] - 1);
         }
 
-        _rest = _rest[(length + 1)..];
-        return Encoding.UTF8.GetString(utf8);
+        _rest = _rest[Math.Min(end + 1, _rest.Length)..];
+        return OmapKeyEncoding.GetString(bytes[..length]);
     }
 }

@@ -76,6 +76,15 @@ internal sealed class IndexReader(EngineContext engine)
         }
     }
 
+    /// <inheritdoc cref="IndexStore.FindWindowStart(byte[], int)"/>
+    public byte[] FindWindowStart(byte[] end, int leaves)
+    {
+        using (engine.StoreLock.Enter())
+        {
+            return Query((engine, end, leaves), static s => s.engine.Index.FindWindowStart(s.end, s.leaves));
+        }
+    }
+
     private Task PrefetchMissing<TState>(PageSet first, TState state, Func<TState, bool> query)
     {
         TaskCompletionSource loaded = new();

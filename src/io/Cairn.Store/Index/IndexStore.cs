@@ -130,6 +130,12 @@ internal sealed class IndexStore : IDisposable
         scan.From = count > 0 ? [.. _lastKey.WrittenSpan, 0] : scan.From;
     }
 
+    /// <summary>Returns a key below the given one, such that no run or memtable has more than this many leaves in between.</summary>
+    public byte[] FindWindowStart(byte[] end, int leaves) =>
+        Runs.Select(run => FindWindowStart(run, end, leaves))
+            .Append(Frozen?.FindWindowStart(end, leaves) ?? []).Append(_active.FindWindowStart(end, leaves))
+            .Aggregate(static (a, b) => a.SequenceCompareTo(b) > 0 ? a : b);
+
     /// <summary>Completes a scan without releasing the lock, as startup and the offline tools do.</summary>
     public void ScanBlocking(IndexScan scan)
     {
@@ -168,6 +174,13 @@ internal sealed class IndexStore : IDisposable
 
         _cache.Clear();
         _pool.Add(_cache);
+    }
+
+    private byte[] FindWindowStart(IndexRun run, byte[] end, int leaves)
+    {
+        int at = run.Seek(end);
+        at -= at == run.Tables.Count || run.Tables[at].First.SequenceCompareTo(end) >= 0 ? 1 : 0;
+        return at < 0 ? [] : Reader.FindWindowStart(run.Tables[at], end, leaves);
     }
 
     /// <returns>False if a page is missing. The search then continues, so that the pages of all runs are read together.</returns>

@@ -57,6 +57,15 @@ internal sealed unsafe class MemTable : IDisposable
         }
     }
 
+    /// <inheritdoc cref="IndexStore.FindWindowStart(byte[], int)"/>
+    public byte[] FindWindowStart(ReadOnlySpan<byte> end, int leaves)
+    {
+        fixed (byte* start = end)
+        {
+            return _entries.TryGetBlockStart(new Key(start, end.Length), leaves, out Key first) ? first.Bytes.ToArray() : [];
+        }
+    }
+
     public void Dispose()
     {
         _pages.ForEach(static page => NativeMemory.Free((void*)page));

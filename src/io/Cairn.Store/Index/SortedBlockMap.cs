@@ -108,6 +108,15 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         return found;
     }
 
+    /// <summary>Gets the first key of the last blocks that start before <paramref name="end"/>, unless there are fewer.</summary>
+    public bool TryGetBlockStart(TKey end, int blocks, out TKey first)
+    {
+        int index = _blocks.Count == 0 ? -1 : FindBlock(end);
+        index -= blocks - (index >= 0 && default(TOrder).Compare(_blocks[index].GetKey(0), end) < 0 ? 1 : 0);
+        first = index >= 0 ? _blocks[index].GetKey(0) : default!;
+        return index >= 0;
+    }
+
     /// <summary>Enumerates the entries starting at <paramref name="key"/>. The map must not change during the enumeration.</summary>
     public IEnumerable<KeyValuePair<TKey, TValue>> EnumerateFrom(TKey key) =>
         TryFindLowerBoundIndex(key, out int index, out int at) ? EnumerateFrom(index, at) : [];

@@ -43,6 +43,24 @@ internal readonly struct TableReader(PageSet pages, IndexCache? cache)
         return true;
     }
 
+    /// <summary>Returns the lowest key of a leaf that is at most this many leaves before the end. The table must start before it.</summary>
+    public byte[] FindWindowStart(IndexTable table, ReadOnlySpan<byte> end, int leaves)
+    {
+        byte[] start = table.First;
+        for ((int page, int count) = (table.RootPage, table.Pages - table.RootPage);
+            page >= table.LeafPages && TryGetCached(table, page, count, out ReadOnlySpan<byte> payload);)
+        {
+            var node = new IndexBlock(payload);
+            int at = Math.Max(node.Seek(end, out _) - 1, 0);
+            node.Read(at, out _, out ReadOnlySpan<byte> link);
+            (page, count) = (BinaryPrimitives.ReadUInt16LittleEndian(link), BinaryPrimitives.ReadUInt16LittleEndian(link[2..]));
+            node.Read(Math.Max(at - leaves + 1, 0), out ReadOnlySpan<byte> suffix, out _);
+            start = [.. node.Prefix, .. suffix];
+        }
+
+        return start;
+    }
+
     private bool TryGetCached(IndexTable table, int page, int count, out ReadOnlySpan<byte> payload)
     {
         Span<byte> key = stackalloc byte[1 + sizeof(ulong) + sizeof(ushort)];

@@ -5,17 +5,57 @@ using Cairn.Store.Index;
 namespace Cairn.Store.Reading;
 
 /// <summary>Lists an omap as a head or a clone sees it. See <see cref="OmapTable"/>.</summary>
-/// <param name="scan">Completes a scan.</param>
 /// <param name="generation">The clone's generation, or 0 for the current values.</param>
-internal sealed class OmapLister(Action<IndexScan> scan, ulong omap, ulong generation)
+internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation)
 {
     /// <summary>A clone's entries are read in batches of at most this many, because many of them may not have existed yet.</summary>
     private const int MaxBatch = 1024;
 
+    private const int MaxWindowLeaves = 16;
+
     private readonly RecordKey _key = new();
 
+    /// <summary>
+    /// Returns the first entries of a range. The index is only scanned forward, so a reverse listing reads it in windows.
+    /// </summary>
+    public List<KeyValuePair<string, byte[]>> List(OmapRange range, int max)
+    {
+        if (!range.IsReverse)
+        {
+            return List(range.From, range.To, max);
+        }
+
+        List<KeyValuePair<string, byte[]>> found = [];
+        for (int leaves = 1; !range.IsEmpty && found.Count < max; leaves = Math.Min(2 * leaves, MaxWindowLeaves))
+        {
+            string start = FindWindowStart(RecordKind.Omap, range, leaves);
+            start = generation == 0 ? start : FindWindowStart(RecordKind.OmapHistory, range with { From = start }, leaves);
+            found.AddRange(Enumerable.Reverse(List(start, range.To, int.MaxValue)).Take(max - found.Count));
+            range = range with { To = start };
+        }
+
+        return found;
+    }
+
+    /// <summary>Returns a key in the range from which a limited number of records follow.</summary>
+    private string FindWindowStart(RecordKind kind, OmapRange range, int leaves)
+    {
+        // Without its terminator, the end is not above a separator that is read as the same text.
+        byte[] end = range.To is null ? _key.Begin(kind).Number(omap).ToPrefixEnd()
+            : _key.Begin(kind).Number(omap).Text(range.To).Bytes[..^1].ToArray();
+        byte[] start = index.FindWindowStart(end, leaves);
+        if (start.SequenceCompareTo(_key.Begin(kind).Number(omap).Text(range.From).Bytes) <= 0)
+        {
+            return range.From;
+        }
+
+        var fields = new RecordKeyReader(start);
+        fields.ReadNumber();
+        return fields.ReadText() is var key && range.Contains(key) ? key : range.From;
+    }
+
     /// <summary>Returns the first entries from a key, which is inclusive, up to another, which is exclusive.</summary>
-    public List<KeyValuePair<string, byte[]>> List(string from, string? to, int max)
+    private List<KeyValuePair<string, byte[]>> List(string from, string? to, int max)
     {
         if (generation == 0)
         {
@@ -43,7 +83,7 @@ internal sealed class OmapLister(Action<IndexScan> scan, ulong omap, ulong gener
     {
         List<KeyValuePair<string, byte[]?>> entries = [];
         byte[] end = to is null ? _key.Begin(kind).Number(omap).ToPrefixEnd() : _key.Begin(kind).Number(omap).Text(to).ToArray();
-        scan(new IndexScan(_key.Begin(kind).Number(omap).Text(from).ToArray(), end, (key, value) =>
+        index.Scan(new IndexScan(_key.Begin(kind).Number(omap).Text(from).ToArray(), end, (key, value) =>
         {
             var fields = new RecordKeyReader(key);
             fields.ReadNumber();

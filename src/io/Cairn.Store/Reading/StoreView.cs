@@ -66,10 +66,13 @@ internal sealed class StoreView(EngineContext engine)
 
     public byte[]? GetOmap(PgId pg, ObjectId id, string key) => id.Snapshot == ObjectId.Head
         ? Query(pg, id, onode => engine.Catalog.Omap.GetCurrent(onode, key), null)
-        : ListOmap(pg, id, key, key + '\0', max: 1).FirstOrDefault().Value;
+        : ListOmap(pg, id, new OmapRange(key, key + '\0'), max: 1) is [var entry] ? entry.Value : null;
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> GetOmapRange(PgId pg, ObjectId id, string? after, int max) =>
-        ListOmap(pg, id, after is null ? "" : after + '\0', to: null, max);
+    public IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max) =>
+        Query(pg, id, static onode => (onode.OmapId, onode.OmapGeneration), default) is ( > 0 and var omap, var generation)
+        && max > 0 && !range.IsEmpty
+            ? new OmapLister(engine.IndexReader, omap, generation).List(range, max)
+            : [];
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) =>
         CreateLister(pg).ListHeads(after, max);
@@ -90,11 +93,6 @@ internal sealed class StoreView(EngineContext engine)
 
     private KeyspaceLister CreateLister(PgId pg) =>
         new(engine.Catalog, engine.IndexReader.Scan, pg.Pool, Query(pg, static collection => collection.Keyspaces.List(), []));
-
-    private List<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, string from, string? to, int max) =>
-        Query(pg, id, static onode => (onode.OmapId, onode.OmapGeneration), default) is ( > 0 and var omap, var generation) && max > 0
-            ? new OmapLister(engine.IndexReader.Scan, omap, generation).List(from, to, max)
-            : [];
 
     private T Query<T>(PgId pg, Func<Collection, T> query, T defaultValue)
     {

@@ -35,9 +35,10 @@ internal static class StoreDump
 
         json.WriteEndObject();
         json.WriteStartObject("omap");
-        foreach ((string key, byte[] value) in new StoreView(engine).GetOmapRange(pg, id, null, int.MaxValue))
+        foreach ((string key, byte[] value) in new StoreView(engine).ListOmap(pg, id, new OmapRange("", null), int.MaxValue))
         {
-            json.WriteBase64String(key, value);
+            json.WriteBase64String(
+                OmapKeyEncoding.IsBinary(key) ? $"0x{Convert.ToHexStringLower(OmapKeyEncoding.GetBytes(key))}" : key, value);
         }
 
         json.WriteEndObject();

@@ -176,7 +176,8 @@ internal sealed class ErasureBackend : PoolBackend
 
     /// <remarks>An omap is stored whole on every shard. That is affordable for the monitors' backup of the pool's volume catalog.</remarks>
     public override string? GetUnsupportedReason(WaitingOp op) =>
-        op.Op.Steps.Any(static s => s is OmapSetOp or OmapRemoveKeysOp or OmapClearOp or OmapGetKeysOp or OmapGetRangeOp or OmapCompareOp)
+        op.Op.Steps.Any(static s => s is OmapSetOp or OmapRemoveKeysOp or OmapClearOp or OmapGetKeysOp or OmapGetRangeOp or OmapCompareOp
+            or OmapAddOp or OmapRemoveRangeOp)
         && !op.Client.IsMonitor
             ? $"pool '{_pg.Pool.Name}' is erasure-coded and does not support omap; use xattrs, or an object in a replicated pool"
             : null;

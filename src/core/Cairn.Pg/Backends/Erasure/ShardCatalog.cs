@@ -53,8 +53,8 @@ internal sealed class ShardCatalog(IObjectCatalog store, Func<ExtentQuery, IEnum
 
     public byte[]? GetOmap(PgId pg, ObjectId id, string key) => store.GetOmap(pg, id, key);
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> GetOmapRange(PgId pg, ObjectId id, string? after, int max) =>
-        store.GetOmapRange(pg, id, after, max);
+    public IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max) =>
+        store.ListOmap(pg, id, range, max);
 
     public byte[]? GetMeta(PgId pg, string key) => store.GetMeta(pg, key);
 

@@ -1,4 +1,3 @@
-using System.Text;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 
@@ -16,41 +15,25 @@ public static class RequestLimits
     /// <summary>The allowance for the request's other fields, including the object name.</summary>
     private const int RequestOverhead = 4096;
 
-    private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+    /// <summary>The highest limits that options can set.</summary>
+    private static readonly OpLimits Ceilings = new() { MaxObjectBytes = 1UL << 32 };
 
-    /// <returns>The error, or null if the steps can be sent. Their semantics are validated by the OSD.</returns>
+    /// <returns>The error, or null if the steps can be sent.</returns>
     public static (OpStatus Status, string Message)? Validate(IReadOnlyList<ObjectOp> steps)
     {
-        if (steps.Count > ObjectLimits.MaxSteps)
+        if (OpValidator.ValidateSteps(steps, Ceilings) is { } fault)
         {
-            return (OpStatus.InvalidArgument, $"the operation has {steps.Count} steps; the maximum is {ObjectLimits.MaxSteps}");
+            return (fault.Status, fault.Message);
         }
 
-        long payload = 0;
         long header = RequestOverhead;
         for (int i = 0; i < steps.Count; i++)
         {
-            if (steps[i].ValidationError is { } fault)
-            {
-                return (OpStatus.InvalidArgument, fault);
-            }
-
-            payload += steps[i].PayloadBytes;
-            try
-            {
-                header += StepOverhead + GetEncodedNamesSize(steps[i].Names);
-            }
-            catch (EncoderFallbackException)
-            {
-                return (OpStatus.InvalidArgument, "a name or key contains an unpaired surrogate and cannot be encoded as UTF-8");
-            }
+            header += StepOverhead + GetEncodedNamesSize(steps[i].Names);
         }
 
-        return payload > ObjectLimits.MaxOperationBytes
-            ? (OpStatus.TooLarge, $"the operation has {payload} bytes of data; the maximum is {ObjectLimits.MaxOperationBytes}")
-            : header > ObjectLimits.MaxMessageHeaderBytes ? (
-                OpStatus.TooLarge,
-                $"the operation has {header} bytes of names and keys; the maximum is {ObjectLimits.MaxMessageHeaderBytes}")
+        return header > ObjectLimits.MaxMessageHeaderBytes
+            ? (OpStatus.TooLarge, $"the operation has {header} bytes of names and keys; the limit is {ObjectLimits.MaxMessageHeaderBytes}")
             : null;
     }
 
@@ -59,7 +42,7 @@ public static class RequestLimits
         long bytes = 0;
         for (int i = 0; i < texts.Count; i++)
         {
-            bytes += ObjectLimits.AttributeOverhead + StrictUtf8.GetByteCount(texts[i]);
+            bytes += ObjectLimits.AttributeOverhead + OmapKeyEncoding.GetByteCount(texts[i]);
         }
 
         return bytes;

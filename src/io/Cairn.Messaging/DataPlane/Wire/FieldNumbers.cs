@@ -31,4 +31,12 @@ internal static class StepField
     public const int Since = 14;
     public const int Snapshot = 15;
     public const int FreesSpace = 16;
+    public const int BinaryName = 17;
+    public const int BinaryKeys = 18;
+    public const int Lease = 19;
+    public const int Reverse = 20;
+    public const int KeysOnly = 21;
+    public const int Delta = 22;
+    public const int Algorithm = 23;
+    public const int Seed = 24;
 }

@@ -6,7 +6,7 @@ internal static class KeyValueCodec
     public static void Write(
         ProtoWriter writer,
         int dataLengthField,
-        int keysField,
+        (int Text, int Binary) keysField,
         int lengthsField,
         IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> entries,
         List<ReadOnlyMemory<byte>> payload)
@@ -23,11 +23,7 @@ internal static class KeyValueCodec
         }
 
         writer.WriteVarint(dataLengthField, (ulong)total);
-        for (int i = 0; i < entries.Count; i++)
-        {
-            writer.WriteStringWithPresence(keysField, entries[i].Key);
-        }
-
+        writer.WriteKeys(keysField.Text, keysField.Binary, entries.Select(static e => e.Key));
         int mark = writer.BeginMessage(lengthsField);
         for (int i = 0; i < entries.Count; i++)
         {

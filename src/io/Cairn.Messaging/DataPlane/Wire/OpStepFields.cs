@@ -42,6 +42,18 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
     /// <summary>The snapshot, or null for the head.</summary>
     public ulong? Snapshot { get; set; }
 
+    public ulong Lease { get; set; }
+
+    public bool Reverse { get; set; }
+
+    public bool KeysOnly { get; set; }
+
+    public long Delta { get; set; }
+
+    public int Algorithm { get; set; }
+
+    public ulong Seed { get; set; }
+
     public readonly void Write(ProtoWriter writer, int field, long pool, List<ReadOnlyMemory<byte>> payload)
     {
         int mark = writer.BeginMessage(field);
@@ -56,18 +68,18 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
 
         if (Name is not null)
         {
-            writer.WriteStringWithPresence(StepField.Name, Name);
+            writer.WriteKeys(StepField.Name, StepField.BinaryName, [Name]);
         }
 
         if (Entries is not null)
         {
-            KeyValueCodec.Write(writer, StepField.DataLength, StepField.Keys, StepField.ValueLengths, Entries, payload);
+            KeyValueCodec.Write(
+                writer, StepField.DataLength, (StepField.Keys, StepField.BinaryKeys), StepField.ValueLengths, Entries, payload);
         }
 
-        IReadOnlyList<string> keys = Keys ?? [];
-        for (int i = 0; i < keys.Count; i++)
+        if (Keys is not null)
         {
-            writer.WriteStringWithPresence(StepField.Keys, keys[i]);
+            writer.WriteKeys(StepField.Keys, StepField.BinaryKeys, Keys);
         }
 
         writer.WriteBool(StepField.Exclusive, Exclusive);
@@ -91,6 +103,12 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
         }
 
         writer.WriteBool(StepField.FreesSpace, FreesSpace);
+        writer.WriteFixed64(StepField.Lease, Lease);
+        writer.WriteBool(StepField.Reverse, Reverse);
+        writer.WriteBool(StepField.KeysOnly, KeysOnly);
+        writer.WriteVarint(StepField.Delta, (ulong)Delta);
+        writer.WriteVarint(StepField.Algorithm, (ulong)Algorithm);
+        writer.WriteVarint(StepField.Seed, Seed);
         writer.EndMessage(mark);
     }
 
@@ -123,44 +141,78 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
                 case StepField.Keys:
                     (keys ??= []).Add(reader.ReadString());
                     break;
+                case StepField.BinaryKeys:
+                    (keys ??= []).Add(OmapKeyEncoding.GetString(reader.ReadBytes()));
+                    break;
                 case StepField.ValueLengths:
                     reader.ReadRepeated(valueLengths ??= []);
                     break;
-                case StepField.Exclusive:
-                    fields.Exclusive = reader.ReadVarint() != 0;
-                    break;
-                case StepField.Comparison:
-                    fields.Comparison = (Comparison)reader.ReadBoundedInt32((int)Comparison.LessOrEqual);
-                    break;
-                case StepField.Max:
-                    fields.Max = reader.ReadBoundedInt32();
-                    break;
-                case StepField.VersionEpoch:
-                    fields.VersionEpoch = reader.ReadUInt32();
-                    break;
-                case StepField.Version:
-                    fields.Version = reader.ReadVarint();
-                    break;
-                case StepField.After:
-                    fields.After = ObjectNameCodec.Read(reader.ReadBytes(), pool);
-                    break;
-                case StepField.Since:
-                    fields.Since = reader.ReadFixed64();
-                    break;
-                case StepField.Snapshot:
-                    fields.Snapshot = reader.ReadFixed64();
-                    break;
-                case StepField.FreesSpace:
-                    fields.FreesSpace = reader.ReadVarint() != 0;
-                    break;
                 default:
-                    reader.Skip();
+                    fields.ReadOption(ref reader, pool);
                     break;
             }
         }
 
         fields.ReadPayload(keys, valueLengths, dataLength, ref payload);
         return fields;
+    }
+
+    private void ReadOption(ref ProtoReader reader, long pool)
+    {
+        switch (reader.Field)
+        {
+            case StepField.Exclusive:
+                Exclusive = reader.ReadVarint() != 0;
+                break;
+            case StepField.Comparison:
+                Comparison = (Comparison)reader.ReadBoundedInt32((int)Comparison.LessOrEqual);
+                break;
+            case StepField.Max:
+                Max = reader.ReadBoundedInt32();
+                break;
+            case StepField.VersionEpoch:
+                VersionEpoch = reader.ReadUInt32();
+                break;
+            case StepField.Version:
+                Version = reader.ReadVarint();
+                break;
+            case StepField.After:
+                After = ObjectNameCodec.Read(reader.ReadBytes(), pool);
+                break;
+            case StepField.Since:
+                Since = reader.ReadFixed64();
+                break;
+            case StepField.Snapshot:
+                Snapshot = reader.ReadFixed64();
+                break;
+            case StepField.FreesSpace:
+                FreesSpace = reader.ReadVarint() != 0;
+                break;
+            case StepField.BinaryName:
+                Name = OmapKeyEncoding.GetString(reader.ReadBytes());
+                break;
+            case StepField.Lease:
+                Lease = reader.ReadFixed64();
+                break;
+            case StepField.Reverse:
+                Reverse = reader.ReadVarint() != 0;
+                break;
+            case StepField.KeysOnly:
+                KeysOnly = reader.ReadVarint() != 0;
+                break;
+            case StepField.Delta:
+                Delta = (long)reader.ReadVarint();
+                break;
+            case StepField.Algorithm:
+                Algorithm = reader.ReadBoundedInt32();
+                break;
+            case StepField.Seed:
+                Seed = reader.ReadVarint();
+                break;
+            default:
+                reader.Skip();
+                break;
+        }
     }
 
     private void ReadPayload(List<string>? keys, List<int>? valueLengths, int dataLength, ref PayloadCursor payload)

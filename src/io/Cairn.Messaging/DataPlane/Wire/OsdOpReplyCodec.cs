@@ -97,7 +97,7 @@ internal static class OsdOpReplyCodec
         writer.WriteVarint(1, (ulong)result.Status);
         if (result.Values.Count > 0)
         {
-            KeyValueCodec.Write(writer, 2, 3, 4, result.Values, payload);
+            KeyValueCodec.Write(writer, 2, (3, 9), 4, result.Values, payload);
         }
         else if (result.Data.Length > 0)
         {
@@ -150,8 +150,8 @@ internal static class OsdOpReplyCodec
                 case 2:
                     dataLength = reader.ReadBoundedInt32();
                     break;
-                case 3:
-                    (keys ??= []).Add(reader.ReadString());
+                case 3 or 9:
+                    (keys ??= []).Add(OmapKeyEncoding.GetString(reader.ReadBytes()));
                     break;
                 case 4:
                     reader.ReadRepeated(lengths ??= []);

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Numerics;
 using System.Text;
+using Cairn.Objects;
 
 namespace Cairn.Messaging.DataPlane.Wire;
 
@@ -79,6 +80,18 @@ internal sealed class ProtoWriter
         int byteCount = Encoding.UTF8.GetByteCount(value);
         WriteRawVarint((ulong)byteCount);
         Length += Encoding.UTF8.GetBytes(value, Reserve(byteCount));
+    }
+
+    /// <summary>Writes omap keys or other names. If any is not UTF-8, all go into the other field.</summary>
+    public void WriteKeys(int field, int binaryField, IEnumerable<string> keys)
+    {
+        bool isBinary = keys.Any(OmapKeyEncoding.IsBinary);
+        foreach (string key in keys)
+        {
+            int mark = BeginMessage(isBinary ? binaryField : field);
+            Length += OmapKeyEncoding.GetBytes(key, Reserve(3 * key.Length));
+            EndMessage(mark);
+        }
     }
 
     /// <summary>Opens a nested message; <see cref="EndMessage"/> closes it.</summary>

@@ -1,6 +1,8 @@
 using Cairn.Maps;
+using Cairn.Maps.Leases;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Google.Protobuf;
 using Code = Cairn.Messaging.Wire.OpStep.Types.Code;
 
 namespace Cairn.Messaging.DataPlane.Wire;
@@ -27,7 +29,7 @@ internal static class StepCodec
         GetXattrOp s => new(Code.GetXattr) { Name = s.Name },
         GetXattrsOp => new(Code.GetXattrs),
         OmapGetKeysOp s => new(Code.OmapGetKeys) { Keys = s.Keys },
-        OmapGetRangeOp s => new(Code.OmapGetRange) { Name = s.After, Max = s.Max },
+        OmapGetRangeOp { IsExtended: false } s => new(Code.OmapGetRange) { Name = s.After, Max = s.Max },
         AssertExistsOp => new(Code.AssertExists),
         AssertVersionOp s => new(Code.AssertVersion) { VersionEpoch = s.Version.Epoch.Value, Version = s.Version.Version },
         CompareXattrOp s => new(Code.CompareXattr) { Name = s.Name, Comparison = s.Comparison, Data = s.Value },
@@ -44,6 +46,28 @@ internal static class StepCodec
         RollbackOp s => new(Code.Restore) { Snapshot = s.Snapshot },
         PauseOp s => new(Code.Pause) { Keys = s.PausedNamespaces },
         ResumeOp s => new(Code.Resume) { Keys = s.PausedNamespaces, VersionEpoch = s.Pause.Epoch.Value, Version = s.Pause.Version },
+        WriteSameOp s => new(Code.WriteSame) { Offset = s.Offset, Length = s.Length, Data = s.Pattern },
+        ChecksumOp s => new(Code.Checksum)
+        {
+            Offset = s.Offset, Length = s.Length, Max = s.ChunkBytes, Algorithm = (int)s.Algorithm, Seed = s.Seed,
+        },
+        OmapGetRangeOp s =>
+            new(Code.OmapList) { Name = s.After, Max = s.Max, Keys = [s.Prefix], Reverse = s.IsReverse, KeysOnly = s.KeysOnly },
+        OmapRemoveRangeOp s => new(Code.OmapRemoveRange) { Keys = s.OmapKeys },
+        OmapAddOp s => new(Code.OmapAdd) { Name = s.Key, Delta = s.Delta },
+        AssertLockOp s => new(Code.AssertLock) { Lease = s.Id },
+        ReadClockOp => new(Code.ReadClock),
+        AssertBeforeOp s => new(Code.AssertBefore) { VersionEpoch = s.Deadline.Epoch.Value, Version = s.Deadline.Version },
+        ListIntentsOp s => new(Code.ListIntents) { After = s.After },
+        AcquireLeaseOp s => new(Code.AcquireLease) { Data = s.Lease.ToByteArray() },
+        ReleaseLeaseOp s => new(Code.ReleaseLease) { Lease = s.Id, Exclusive = s.IsBreak },
+        RenewLockOp s => new(Code.RenewLock) { Lease = s.Id },
+        ListLeasesOp => new(Code.ListLeases),
+        NotifyOp s => new(Code.Notify) { Data = s.Payload, Length = s.TimeoutMs },
+        PollWatchOp s => new(Code.PollWatch)
+        {
+            Lease = s.Id, Max = s.Max, VersionEpoch = s.Received.Epoch.Value, Version = s.Received.Version, Entries = s.Acknowledgements,
+        },
         _ => throw new NotSupportedException($"{step.GetType().Name} has no wire encoding"),
     };
 
@@ -68,7 +92,7 @@ internal static class StepCodec
         Code.OmapGetKeys => new OmapGetKeysOp(fields.Keys ?? []),
         Code.OmapGetRange => new OmapGetRangeOp(fields.Name, fields.Max),
         Code.AssertExists => new AssertExistsOp(),
-        Code.AssertVersion => new AssertVersionOp(new Eversion(new Epoch(fields.VersionEpoch), fields.Version)),
+        Code.AssertVersion => new AssertVersionOp(GetVersion(fields)),
         Code.CompareXattr => new CompareXattrOp(RequireName(fields), RequireComparison(fields), fields.Data),
         Code.CompareExtent => new CompareExtentOp(fields.Offset, fields.Data),
         Code.OmapCompare => new OmapCompareOp(RequireName(fields), RequireComparison(fields), fields.Data),
@@ -81,9 +105,44 @@ internal static class StepCodec
         Code.MapChanges => new ListChangedExtentsOp(RequireStartSnapshot(fields), fields.Offset, fields.Length),
         Code.Restore => new RollbackOp(fields.Snapshot ?? throw new FrameFormatException($"{fields.Code} step has no snapshot")),
         Code.Pause => new PauseOp(fields.Keys ?? []),
-        Code.Resume => new ResumeOp(fields.Keys ?? [], new Eversion(new Epoch(fields.VersionEpoch), fields.Version)),
+        Code.Resume => new ResumeOp(fields.Keys ?? [], GetVersion(fields)),
+        Code.WriteSame => new WriteSameOp(fields.Offset, fields.Length, fields.Data),
+        Code.Checksum => new ChecksumOp((ChecksumKind)fields.Algorithm, fields.Offset, fields.Length, fields.Max, fields.Seed),
+        Code.OmapList when fields.Keys is null or [_] => new OmapGetRangeOp(fields.Name, fields.Max)
+        {
+            Prefix = fields.Keys?[0] ?? "", IsReverse = fields.Reverse, KeysOnly = fields.KeysOnly,
+        },
+        Code.OmapRemoveRange when fields.Keys is [_] or [_, _] => new OmapRemoveRangeOp(fields.Keys[0], fields.Keys.ElementAtOrDefault(1)),
+        Code.OmapList or Code.OmapRemoveRange => throw new FrameFormatException($"{fields.Code} step has the wrong number of keys"),
+        Code.OmapAdd => new OmapAddOp(RequireName(fields), fields.Delta),
+        Code.AssertLock => new AssertLockOp(fields.Lease),
+        Code.ReadClock => new ReadClockOp(),
+        Code.AssertBefore => new AssertBeforeOp(GetVersion(fields)),
+        Code.ListIntents => new ListIntentsOp(fields.After),
+        Code.AcquireLease => new AcquireLeaseOp(ParseLease(fields.Data.Span)),
+        Code.ReleaseLease => new ReleaseLeaseOp(fields.Lease, fields.Exclusive),
+        Code.RenewLock => new RenewLockOp(fields.Lease),
+        Code.ListLeases => new ListLeasesOp(),
+        Code.Notify => new NotifyOp(fields.Data, fields.Length),
+        Code.PollWatch => new PollWatchOp(fields.Lease, GetVersion(fields), fields.Max, RequireEntries(fields)),
         _ => throw new FrameFormatException($"unknown operation code {(int)fields.Code}"),
     };
+
+    private static Eversion GetVersion(in OpStepFields fields) => new(new Epoch(fields.VersionEpoch), fields.Version);
+
+    private static Lease ParseLease(ReadOnlySpan<byte> bytes)
+    {
+        try
+        {
+            return bytes.Length <= ObjectLimits.MaxLeaseBytes
+                ? Lease.Parser.ParseFrom(bytes)
+                : throw new FrameFormatException("the lease is too large");
+        }
+        catch (InvalidProtocolBufferException e)
+        {
+            throw new FrameFormatException("the lease is malformed", e);
+        }
+    }
 
     private static ulong? NullIfHead(ulong snapshot) => snapshot == ObjectId.Head ? null : snapshot;
 

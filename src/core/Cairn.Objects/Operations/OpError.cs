@@ -1,6 +1,4 @@
-using Cairn.Objects.Operations;
-
-namespace Cairn.Pg.Ops;
+namespace Cairn.Objects.Operations;
 
 /// <summary>
 /// The reason why an operation failed. Such failures are part of the protocol, so they are values rather than exceptions.
@@ -8,6 +6,6 @@ namespace Cairn.Pg.Ops;
 public sealed record OpError(OpStatus Status, string Message)
 {
     /// <summary>Returns the same error with the step's position and type added to the message.</summary>
-    internal OpError WithStep(IReadOnlyList<ObjectOp> steps, int index) =>
+    public OpError WithStep(IReadOnlyList<ObjectOp> steps, int index) =>
         this with { Message = $"step {index + 1} of {steps.Count} ({steps[index].Kind}): {Message}" };
 }

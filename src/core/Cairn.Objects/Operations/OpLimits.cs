@@ -1,6 +1,4 @@
-using Cairn.Objects;
-
-namespace Cairn.Pg.Ops;
+namespace Cairn.Objects.Operations;
 
 /// <summary>The limits on client operations. The defaults are Ceph's, and options can lower or raise them.</summary>
 public sealed record OpLimits

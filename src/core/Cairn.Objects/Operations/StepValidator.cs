@@ -1,10 +1,7 @@
-using Cairn.Objects;
-using Cairn.Objects.Operations;
-
-namespace Cairn.Pg.Ops;
+namespace Cairn.Objects.Operations;
 
 /// <summary>Validates the names, sizes and ranges of one step on an object.</summary>
-internal static class StepValidator
+public static class StepValidator
 {
     public static OpError? Validate(ObjectOp step, OpLimits limits) =>
         step.Traits.HasFlag(StepTraits.TargetsPg)
@@ -23,14 +20,14 @@ internal static class StepValidator
     }
 
     public static long GetAttributeBytes(string name, int valueBytes) =>
-        ObjectLimits.AttributeOverhead + NameValidator.GetUtf8Length(name) + valueBytes;
+        ObjectLimits.AttributeOverhead + OmapKeyEncoding.GetByteCount(name) + valueBytes;
 
     private static OpError? ValidateExtent(ulong offset, ulong length, OpLimits limits) =>
         length > limits.MaxObjectBytes || offset > limits.MaxObjectBytes - length
             ? new(
                 OpStatus.TooLarge,
                 $"{length} bytes at offset {offset} extend beyond the maximum object size of {limits.MaxObjectBytes} bytes "
-                + "(osd_max_object_size)")
+                + (limits.MaxObjectBytes < 1UL << 32 ? "(osd_max_object_size)" : "(the highest possible osd_max_object_size)"))
             : null;
 
     private static OpError? ValidateXattrName(string name)
@@ -40,12 +37,17 @@ internal static class StepValidator
             return CreateInvalidArgument("the xattr name is empty");
         }
 
-        if (!NameValidator.IsValidUnicode(name))
+        if (name == ObjectLimits.LeaseXattr)
+        {
+            return CreateInvalidArgument("the xattr name is reserved");
+        }
+
+        if (OmapKeyEncoding.IsBinary(name))
         {
             return CreateInvalidArgument("the xattr name contains an unpaired surrogate and cannot be encoded as UTF-8");
         }
 
-        int bytes = NameValidator.GetUtf8Length(name);
+        int bytes = OmapKeyEncoding.GetByteCount(name);
         return bytes > ObjectLimits.MaxXattrNameBytes
             ? new(
                 OpStatus.NameTooLong, $"the xattr name is {bytes} bytes long, which exceeds the limit of {ObjectLimits.MaxXattrNameBytes}")
@@ -67,12 +69,12 @@ internal static class StepValidator
 
     private static OpError? ValidateOmapKey(string key, OpLimits limits)
     {
-        if (!NameValidator.IsValidUnicode(key))
+        if (!OmapKeyEncoding.IsValid(key))
         {
-            return CreateInvalidArgument("an omap key contains an unpaired surrogate and cannot be encoded as UTF-8");
+            return CreateInvalidArgument("an omap key contains an unpaired surrogate that does not come from a binary key");
         }
 
-        int bytes = NameValidator.GetUtf8Length(key);
+        int bytes = OmapKeyEncoding.GetByteCount(key);
         return bytes > limits.MaxOmapKeyBytes
             ? new(OpStatus.NameTooLong, $"an omap key is {bytes} bytes long, which exceeds the limit of {limits.MaxOmapKeyBytes}")
             : null;

@@ -1,0 +1,28 @@
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace Cairn.Client.DependencyInjection;
+
+/// <summary>Resolves its client within the check, so that invalid options are reported as a failure.</summary>
+internal sealed class CairnHealthCheck(Func<ICairnClient> getClient, string? pool) : IHealthCheck
+{
+    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    {
+        try
+        {
+            ICairnClient client = getClient();
+            await client.ConnectAsync(cancellationToken).ConfigureAwait(false);
+            await client.RefreshMapAsync(cancellationToken).ConfigureAwait(false);
+            if (pool is not null)
+            {
+                IPoolContext opened = await client.OpenPoolAsync(pool, cancellationToken).ConfigureAwait(false);
+                await opened.StatAsync("health-check", cancellationToken).ConfigureAwait(false);
+            }
+        }
+        catch (ObjectNotFoundException)
+        {
+            // The OSD has answered.
+        }
+
+        return HealthCheckResult.Healthy();
+    }
+}

@@ -1,0 +1,96 @@
+using System.Buffers;
+using System.Text;
+using System.Text.Unicode;
+
+namespace Cairn.Objects;
+
+/// <summary>
+/// Converts between the bytes of an omap key and the string that represents it in memory. Valid UTF-8 is decoded. Any other byte B becomes
+/// the unpaired surrogate U+DC00 + B, so every sequence of bytes has exactly one string.
+/// </summary>
+/// <remarks>Source: Python's PEP 383, "Non-decodable Bytes in System Character Interfaces".</remarks>
+public static class OmapKeyEncoding
+{
+    private const int EscapeBase = 0xDC00;
+
+    public static string GetString(ReadOnlySpan<byte> bytes)
+    {
+        if (Utf8.IsValid(bytes))
+        {
+            return Encoding.UTF8.GetString(bytes);
+        }
+
+        char[] chars = new char[bytes.Length];
+        for (int length = 0; ;)
+        {
+            OperationStatus status =
+                Utf8.ToUtf16(bytes, chars.AsSpan(length), out int read, out int written, replaceInvalidSequences: false);
+            length += written;
+            if (status == OperationStatus.Done)
+            {
+                return new string(chars, 0, length);
+            }
+
+            chars[length++] = (char)(EscapeBase + bytes[read]);
+            bytes = bytes[(read + 1)..];
+        }
+    }
+
+    /// <param name="destination">It must have room for three bytes per character.</param>
+    /// <returns>The number of bytes written.</returns>
+    public static int GetBytes(ReadOnlySpan<char> key, Span<byte> destination)
+    {
+        for (int length = 0; ;)
+        {
+            OperationStatus status =
+                Utf8.FromUtf16(key, destination[length..], out int read, out int written, replaceInvalidSequences: false);
+            length += written;
+            if (status == OperationStatus.Done)
+            {
+                return length;
+            }
+
+            destination[length++] = (byte)key[read];
+            key = key[(read + 1)..];
+        }
+    }
+
+    public static byte[] GetBytes(ReadOnlySpan<char> key)
+    {
+        Span<byte> bytes = key.Length <= 256 ? stackalloc byte[3 * key.Length] : new byte[3 * key.Length];
+        return bytes[..GetBytes(key, bytes)].ToArray();
+    }
+
+    public static int GetByteCount(string key) => IsBinary(key) ? GetBytes(key).Length : Encoding.UTF8.GetByteCount(key);
+
+    /// <summary>Whether the string has an unpaired surrogate, and so cannot be encoded as UTF-8.</summary>
+    public static bool IsBinary(string key)
+    {
+        ReadOnlySpan<char> rest = key;
+        for (int at; (at = rest.IndexOfAnyInRange('\uD800', '\uDFFF')) >= 0; rest = rest[(at + 2)..])
+        {
+            if (at + 1 == rest.Length || !char.IsSurrogatePair(rest[at], rest[at + 1]))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Whether <see cref="GetString"/> can return this string.</summary>
+    public static bool IsValid(string key) => !IsBinary(key) || GetString(GetBytes(key)) == key;
+
+    /// <summary>Returns the first key after all keys with this prefix, or null if there is none.</summary>
+    public static string? GetPrefixEnd(string prefix)
+    {
+        Span<byte> end = GetBytes(prefix).AsSpan().TrimEnd(byte.MaxValue);
+        if (end.IsEmpty)
+        {
+            return null;
+        }
+
+        end[^1]++;
+        return GetString(end);
+    }
+}
