@@ -26,6 +26,14 @@ public sealed class AuthCommandTests
         Assert.Empty(_world.Map.Auth);
     }
 
+    [Fact]
+    public void A_client_whose_name_has_the_hash_of_another_is_rejected()
+    {
+        AssertOk(CreateAddCommand("client.app", "allow r", "allow rw"));
+        Command twin = CreateAddCommand("client.k8s-bbcbbbbcbcbbccbbcbccccbccbccbccbbbbbbbbbbbbb", "allow r", "allow rw pool=x");
+        ResultAssert.Is(ErrorCode.InvalidName, _world.Command(twin), "same hash");
+    }
+
     [Theory]
     [InlineData("backup", "", "", ErrorCode.InvalidName)]
     [InlineData("osd.3", "", "", ErrorCode.InvalidName)]

@@ -34,7 +34,8 @@ internal static partial class AuthHandler
                 : ChangeResult.Exists($"{command.Entity} already exists with different capabilities; use 'cairn auth caps' to change them");
         }
 
-        return CheckCount(draft.Map.Auth.Count + 1) ?? StoreCaps(draft, command.Entity, requested, "added");
+        return CheckCount(draft.Map.Auth.Count + 1) ?? CheckHashes(draft, [command.Entity])
+            ?? StoreCaps(draft, command.Entity, requested, "added");
     }
 
     public static ChangeResult SetCaps(Draft draft, AuthCaps command)
@@ -92,7 +93,7 @@ internal static partial class AuthHandler
             auth = auth.SetItem(entity, caps);
         }
 
-        if (CheckCount(auth.Count) is { } full)
+        if ((CheckCount(auth.Count) ?? CheckHashes(draft, [.. entities.Where(e => !draft.Map.Auth.ContainsKey(e))])) is { } full)
         {
             return full;
         }
@@ -214,6 +215,20 @@ internal static partial class AuthHandler
     private static ChangeResult? CheckCount(int clients) => clients > MaxClients
         ? ChangeResult.Refused(ErrorCode.LimitExceeded, $"cannot add another client: the limit of {MaxClients} clients has been reached")
         : null;
+
+    /// <summary>
+    /// OSDs detect resent requests by a hash of the entity and by its client ID, which its locks reveal. A client with the same hash could
+    /// make them take another's writes for duplicates.
+    /// </summary>
+    private static ChangeResult? CheckHashes(Draft draft, string[] added)
+    {
+        ILookup<uint, string> hashes = added.ToLookup(ClientPermissions.GetEntityHash);
+        return draft.FeatureLevel >= FeatureGates.ObjectLeases && draft.Map.Auth.Keys.Concat(added).Append(ClientCaps.Administrator)
+            .SelectMany(other => hashes[ClientPermissions.GetEntityHash(other)].Where(name => name != other)).FirstOrDefault() is { } found
+            ? ChangeResult.Refused(
+                ErrorCode.InvalidName, $"cannot add {found}: another client's name has the same hash; choose another name")
+            : null;
+    }
 
     private static ChangeResult StoreCaps(Draft draft, string entity, ClientCaps caps, string verb)
     {
