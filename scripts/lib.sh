@@ -81,6 +81,17 @@ need_grpc_python() {
         install_packages python3-grpcio python3-protobuf protobuf-compiler libprotobuf-dev
 }
 
+# Installs the packages of the Node.js sample in artifacts/node.
+need_grpc_node() {
+    need node nodejs npm npm
+    local into=$ROOT/artifacts/node
+    cmp -s "$ROOT/docs/samples/package-lock.json" "$into/installed" && return
+    mkdir -p "$into"
+    cp "$ROOT"/docs/samples/package{,-lock}.json "$into"
+    npm ci --prefix "$into" --ignore-scripts --no-audit --no-fund --loglevel error >/dev/null
+    cp "$into/package-lock.json" "$into/installed"
+}
+
 # Linking a native executable requires gcc (or clang), the C library's development files and objcopy.
 need_linker() {
     local compiler

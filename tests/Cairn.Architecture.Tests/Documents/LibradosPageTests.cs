@@ -20,6 +20,17 @@ public sealed partial class LibradosPageTests
         Assert.All(named, name => Assert.Matches($@"\b{name}\b", api));
     }
 
+    /// <summary>The number is that of the functions that librados 16.2.15 exports.</summary>
+    [Fact]
+    public void The_page_lists_each_librados_function_once()
+    {
+        string[] names = [.. FunctionPattern().Matches(MarkdownPage.Get("docs/librados.md").Text).Select(static m => m.Value)];
+        Assert.Equal((242, 242), (names.Length, names.Distinct().Count()));
+    }
+
+    [GeneratedRegex(@"`rados_(?!striper)\w+`")]
+    private static partial Regex FunctionPattern();
+
     /// <summary>Matches the second column of a table row.</summary>
     [GeneratedRegex(@"^\| `(?:lib)?rados.*? \| (.*) \|$", RegexOptions.Multiline)]
     private static partial Regex CounterpartPattern();
