@@ -34,6 +34,11 @@ public sealed class AuthCommandTests
         ResultAssert.Is(ErrorCode.InvalidName, _world.Command(twin), "same hash");
     }
 
+    [Fact]
+    public void No_client_has_the_hash_of_a_daemon() => Assert.All(
+        ["client.cbbcbccbbcccbbccbccccbccbccbcbccbbbbbbbb", "client.bbbbbbccccbbbbccccbbbbccbcbcbbbbbbbbbbbb"], // CRC-32C: that of mon.a, and 1.
+        static name => Assert.NotEqual(new ClientPermissions("mon.a").EntityHash, new ClientPermissions(name).EntityHash));
+
     [Theory]
     [InlineData("backup", "", "", ErrorCode.InvalidName)]
     [InlineData("osd.3", "", "", ErrorCode.InvalidName)]

@@ -28,7 +28,9 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
 
     private bool IsClient { get; } = entity.StartsWith("client.", StringComparison.Ordinal);
 
-    public static uint GetEntityHash(string name) => Math.Max(1, Crc32C.Compute(Encoding.UTF8.GetBytes(name)));
+    /// <summary>Daemons share a value that no client can have. The monitors keep the clients' values distinct.</summary>
+    public static uint GetEntityHash(string name) =>
+        name.StartsWith("client.", StringComparison.Ordinal) ? Math.Max(2, Crc32C.Compute(Encoding.UTF8.GetBytes(name))) : 1;
 
     public OsdCaps GetCaps(OsdMap map) => GetCacheEntry(map).Caps;
 
