@@ -36,7 +36,8 @@ public sealed class AuthCommandTests
 
     [Fact]
     public void No_client_has_the_hash_of_a_daemon() => Assert.All(
-        ["client.cbbcbccbbcccbbccbccccbccbccbcbccbbbbbbbb", "client.bbbbbbccccbbbbccccbbbbccbcbcbbbbbbbbbbbb"], // CRC-32C: that of mon.a, and 1.
+        // CRC-32C: that of mon.a, and 1.
+        ["client.cbbcbccbbcccbbccbccccbccbccbcbccbbbbbbbb", "client.bbbbbbccccbbbbccccbbbbccbcbcbbbbbbbbbbbb"],
         static name => Assert.NotEqual(new ClientPermissions("mon.a").EntityHash, new ClientPermissions(name).EntityHash));
 
     [Theory]
