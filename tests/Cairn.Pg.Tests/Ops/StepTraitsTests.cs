@@ -46,7 +46,9 @@ public sealed class StepTraitsTests
         Assert.Equal(OpStatus.Ok, outcome.Status);
         Assert.Equal(outcome.Mutated, step.IsWrite);
         Assert.Equal(!ReferenceEquals(outcome.Results[0], StepResult.Done), step.Traits.HasFlag(StepTraits.ReturnsResult));
-        Assert.Equal(step.Traits.HasFlag(StepTraits.ReturnsResult), step is StatOp or OmapAddOp || step.ReplyBytes > 0);
+        // Results of a few bytes reserve no memory. A write-same reserves it for the expanded data instead.
+        Assert.Equal(
+            step.Traits.HasFlag(StepTraits.ReturnsResult), step is StatOp or OmapAddOp or (not WriteSameOp and { ReplyBytes: > 0 }));
         Assert.True(outcome.After is null || !step.Traits.HasFlag(StepTraits.FreesSpace));
     }
 
