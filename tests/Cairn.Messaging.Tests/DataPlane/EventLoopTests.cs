@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Runtime.CompilerServices;
+using System.Threading.Channels;
 using Cairn.Common;
 using Cairn.Hosting.Listening;
 using Cairn.Linux;
@@ -139,18 +140,18 @@ public class EventLoopTests : IDisposable
     [Fact]
     public async Task Frames_that_arrive_while_replies_are_pending_are_handled_before_the_replies_are_sent()
     {
-        bool isOnLoop = false, hasFollowed = false, hadFollowedWhenSent = false;
+        bool hasFollowed = false, hadFollowedWhenSent = false;
         var (hello, begin, follow) = (new MapNoticeFrame(new Epoch(1)), new MapNoticeFrame(new Epoch(2)), new MapNoticeFrame(new Epoch(3)));
         DataConnection? quiet = null;
         EventLoop loop = new("test-follow"); // Other tests would use up the polls of the shared loop.
+        Channel<bool> wasSentByLoop = Channel.CreateUnbounded<bool>();
         TaskCompletionSource sent = new(TaskCreationOptions.RunContinuationsAsynchronously);
         RecordingHandler server = new((connection, frame, _) =>
         {
             if (((MapNoticeFrame)frame).Epoch == hello.Epoch)
             {
-                isOnLoop = loop.IsCurrent;
                 connection.MoveToEventLoop(loop);
-                connection.Send(frame);
+                connection.Send(frame, new Callback(() => wasSentByLoop.Writer.TryWrite(loop.IsCurrent)));
             }
             else if (((MapNoticeFrame)frame).Epoch == begin.Epoch)
             {
@@ -179,11 +180,12 @@ public class EventLoopTests : IDisposable
         {
             do
             {
-                // Data that is already buffered when a connection starts is handled on the thread pool.
+                // The first frames are handled on another thread. Until that thread has finished sending, it also sends later replies,
+                // without waiting for this loop.
                 connection.Send(hello);
                 await client.NextAsync();
             }
-            while (!isOnLoop);
+            while (!await wasSentByLoop.Reader.ReadAsync(TestContext.Current.CancellationToken));
         }
 
         other.Send(begin);
