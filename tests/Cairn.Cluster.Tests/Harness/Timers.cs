@@ -11,6 +11,7 @@ internal static class Timers
         "osd_heartbeat_grace=1h", "osd_disk_timeout=1h", "mon_disk_timeout=1h", "mon_osd_down_out_interval=1h",
         "mon_osd_max_markdown_count=1000", "mon_clock_drift_allowed=1h", "mon_election_timeout=1s", "osd_mon_report_interval=500ms",
         "ms_connect_timeout=4m", "client_mount_timeout=4m", "rados_mon_op_timeout=4m",
+        "balancer_interval=1h", // Otherwise a test that is slow enough sees PGs peer again right after it has waited for them.
     ];
 
     /// <summary>A test's own <c>NAME=VALUE</c> settings, followed by those of the profile that they do not override.</summary>
