@@ -53,8 +53,7 @@ public sealed class MarkdownPageTests
                 Path.Combine(AppContext.BaseDirectory, "Documentation/host"),
                 [Path.GetDirectoryName(CairnExecutable.GetPath("cairn"))!, root, work.FullName, script],
                 Timers.With([]).Select(static s => s.Split('='))
-                    .ToDictionary(static s => $"CAIRN_{s[0].ToUpperInvariant()}", static s => s[1]),
-                limit: 2 * Hang.Limit); // A script has dozens of steps.
+                    .ToDictionary(static s => $"CAIRN_{s[0].ToUpperInvariant()}", static s => s[1]));
             TestContext.Current.TestOutputHelper?.WriteLine(run.Output);
             Assert.True(run.ExitCode == 0, run.Error);
         }

@@ -25,8 +25,12 @@ public static class CairnExecutable
 
     public static string GetPath(string executable) => Path.Combine(BinDirectory, executable);
 
+    /// <summary>
+    /// Fails the test if the process prints nothing for <see cref="Hang.Limit"/>. Its total time is not bounded, because a script with
+    /// dozens of steps takes arbitrarily long on a slow machine.
+    /// </summary>
     public static async Task<ProcessResult> RunAsync(
-        string executable, IEnumerable<string> arguments, IReadOnlyDictionary<string, string>? environment = null, TimeSpan? limit = null)
+        string executable, IEnumerable<string> arguments, IReadOnlyDictionary<string, string>? environment = null)
     {
         var start = new ProcessStartInfo(GetPath(executable), arguments)
         {
@@ -41,11 +45,10 @@ public static class CairnExecutable
 
         using Process process = Process.Start(start)!;
         process.StandardInput.Close();
-        Task<string> output = process.StandardOutput.ReadToEndAsync();
-        ConcurrentQueue<string> error = [];
-        Task readingError = CollectAsync(process.StandardError, error);
-        limit ??= Hang.Limit;
-        using var timeout = new CancellationTokenSource(limit.Value);
+        using var timeout = new CancellationTokenSource(Hang.Limit);
+        ConcurrentQueue<string> output = [], error = [];
+        Task reading = Task.WhenAll(
+            CollectAsync(process.StandardOutput, output, timeout), CollectAsync(process.StandardError, error, timeout));
         try
         {
             await process.WaitForExitAsync(timeout.Token);
@@ -56,20 +59,21 @@ public static class CairnExecutable
 
             // This does not wait for the end of the stream, because a daemon that the process started may keep the pipe open.
             Assert.Fail(
-                $"timed out after {limit}: {executable} {string.Join(' ', arguments)}\n"
+                $"no output for {Hang.Limit}: {executable} {string.Join(' ', arguments)}\n"
                 + string.Join('\n', string.Concat(error).TrimEnd().Split('\n').TakeLast(5)));
         }
 
-        await readingError;
-        return new ProcessResult(process.ExitCode, await output, string.Concat(error));
+        await reading;
+        return new ProcessResult(process.ExitCode, string.Concat(output), string.Concat(error));
     }
 
-    private static async Task CollectAsync(StreamReader reader, ConcurrentQueue<string> text)
+    private static async Task CollectAsync(StreamReader reader, ConcurrentQueue<string> text, CancellationTokenSource timeout)
     {
         char[] buffer = new char[4096];
         while (await reader.ReadAsync(buffer) is > 0 and int count)
         {
             text.Enqueue(new string(buffer, 0, count));
+            timeout.CancelAfter(Hang.Limit);
         }
     }
 }
