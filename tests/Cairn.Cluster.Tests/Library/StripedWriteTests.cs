@@ -85,7 +85,8 @@ public sealed class StripedWriteTests(SharedCluster shared)
     [Fact]
     public async Task The_cluster_removes_the_stripe_units_of_a_dead_writer_even_if_they_fill_the_pool_but_not_those_of_a_live_one()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "mon_stripe_cleanup_interval=1s");
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
+        await cluster.CairnAsync("config", "set", "mon", "mon_stripe_cleanup_interval", "1s");
         await using PoolSession s = await PoolSession.CreateAsync(cluster, "data");
         (PoolContext stripes, PoolContext intents) = (s.Pool.WithNamespace(".stripes"), s.Pool.WithNamespace(".~intent"));
         (Pipe live, Pipe dead) = (new(), new());

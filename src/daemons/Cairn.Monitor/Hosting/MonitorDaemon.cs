@@ -119,7 +119,7 @@ internal sealed class MonitorDaemon(
             new DivergentLogHandler(node, feed, gateway, leaders, settings, time, _logger).RunAsync,
             featureLevels.RunAsync, clocks.RunAsync, proposer.RunAsync, leaderTasks.RunAsync, balancer.RunAsync, autoscaler.RunAsync,
             statPoller.RunAsync, healthWatcher.RunAsync, mutes.RunAsync, metrics.RunAsync, directories.RunAsync,
-            new StripeCleanupTask(node, CreateClient, () => settingsProvider.Config, time, _logger).RunAsync,
+            new StripeCleanupTask(node, CreateClient, () => settingsProvider.Options.Config, time, _logger).RunAsync,
             new CertificateRenewer(identity, issuer.RenewOwnCertificateAsync, _logger).RunAsync,
             TrackRevocationsAsync, issuer.WatchCaKeyAsync,
             stop => crashes.SendAsync(crashRpcHandler.SendToLeaderAsync, stop),
