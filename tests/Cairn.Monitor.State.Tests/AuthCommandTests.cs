@@ -2,6 +2,8 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Tests;
 
@@ -32,6 +34,24 @@ public sealed class AuthCommandTests
         AssertOk(CreateAddCommand("client.app", "allow r", "allow rw"));
         Command twin = CreateAddCommand("client.k8s-bbcbbbbcbcbbccbbcbccccbccbccbccbbbbbbbbbbbbb", "allow r", "allow rw pool=x");
         ResultAssert.Is(ErrorCode.InvalidName, _world.Command(twin), "same hash");
+    }
+
+    [Fact]
+    public void Health_reports_colliding_names_from_an_earlier_release_until_one_is_removed()
+    {
+        const string Twin = "client.k8s-bbcbbbbcbcbbccbbcbccccbccbccbccbbbbbbbbbbbbb";
+        World old = new(FeatureGates.ObjectLeases - 1);
+        string[] GetDetails() =>
+        [
+            .. HealthEvaluator.Evaluate(new HealthInput(old.State, old.Map, [], new ClusterStats(), ["a"], ["a"], 1, 0)).Checks
+                .Where(static c => c.Code == "CLIENT_NAME_COLLISION").SelectMany(static c => c.Detail),
+        ];
+        old.Command(CreateAddCommand("client.app", "allow r", "allow rw"));
+        old.Command(CreateAddCommand(Twin, "allow r", "allow rw pool=x"));
+        Assert.StartsWith($"client.app, {Twin}:", Assert.Single(GetDetails()), StringComparison.Ordinal);
+
+        old.Command(new Command { AuthRemove = new AuthRemove { Entity = Twin } });
+        Assert.Empty(GetDetails());
     }
 
     [Fact]

@@ -24,6 +24,7 @@ public static class HealthEvaluator
         CertificateHealth.CheckClientCertificate(input, checks);
         EncryptionHealth.Check(input, checks);
         RejectedClientHealth.Check(input, checks);
+        ClientNameHealth.Check(input, checks);
         MetricsHealth.Check(input, checks);
         PoolHealth.Check(input, checks);
         SnapshotHealth.Check(input, checks);
