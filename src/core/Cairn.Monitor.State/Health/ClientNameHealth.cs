@@ -3,7 +3,7 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>Reports clients whose requests the OSDs cannot tell apart. Only earlier releases accepted such names.</summary>
+/// <summary>Reports clients whose requests the OSDs cannot distinguish. Only earlier releases accepted such names.</summary>
 internal static class ClientNameHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks) => checks.AddIfAny(
