@@ -80,6 +80,32 @@ public sealed class StripedWriteTests(SharedCluster shared)
         await Assert.ThrowsAsync<LockLostException>(() => file.WriteAsync(Unit, new byte[1]));
         await stripes.RemoveAsync(unit);
         await PoolSession.AssertStatusAsync(CairnStatus.IoError, () => file.WriteAsync(Unit, new byte[1]));
+        await PoolSession.AssertStatusAsync(CairnStatus.IoError, () => file.DownloadToAsync(Stream.Null));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task No_edit_pads_a_short_stripe_unit_with_zeros(int index)
+    {
+        await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), $"short-{index}");
+        (IStripedObject file, PoolContext stripes) = (s.Pool.GetStripedObject("f"), s.Pool.WithNamespace(".stripes"));
+        await file.UploadAsync(new MemoryStream(new byte[(2 * Unit) + 1000]));
+        string unit = index == 0 ? "f" : (await stripes.ListObjectsAsync().FirstAsync()).Name[..^1] + index;
+        StripeLayout? layout = index == 0 ? await StripeLayout.FindAsync(s.Pool, "f", default) : null;
+        await (index == 0 ? s.Pool : stripes).OperateAsync(unit, StripeLayout.AddLayoutAssertion(new(), layout).Truncate(10));
+
+        await PoolSession.AssertStatusAsync(CairnStatus.IoError, () => file.WriteAsync((index * Unit) + 999, new byte[1]));
+        await PoolSession.AssertStatusAsync(CairnStatus.IoError, async () =>
+        {
+            await file.TruncateAsync((index * Unit) + 1000);
+            await file.AppendAsync(new byte[1]);
+        });
+        await PoolSession.AssertStatusAsync(CairnStatus.IoError, () => file.DownloadToAsync(Stream.Null));
+
+        await file.TruncateAsync((index * Unit) + 10);
+        await AssertContentAsync(file, new byte[(index * Unit) + 10]);
     }
 
     [Fact]

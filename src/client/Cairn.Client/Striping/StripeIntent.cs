@@ -158,6 +158,9 @@ internal sealed class StripeIntent
             ? throw CreateLostError()
             : _stripes.WriteFullAsync(GetUnitName(index), data, cancellationToken);
 
+    public async Task<long> GetUnitSizeAsync(int index, CancellationToken cancellationToken) =>
+        (await _stripes.StatAsync(GetUnitName(index), cancellationToken).NoContext()).Size;
+
     /// <summary>Changes a stripe unit, unless a later holder of the lock has written it.</summary>
     public Task WriteUnitAsync(int index, ObjectOperation operation, CancellationToken cancellationToken) =>
         _held!.Lost.IsCancellationRequested ? throw CreateLostError() : ApplyToUnitAsync(index, Fence(operation), cancellationToken);
@@ -305,8 +308,8 @@ internal sealed class StripeIntent
 
     private async Task TrimUnitAsync(int index, int length, CancellationToken cancellationToken)
     {
-        Task<ObjectInfo> stat = _stripes.StatAsync(GetUnitName(index), cancellationToken);
-        if (await IfExistsAsync(stat).NoContext() && (await stat.NoContext()).Size > length)
+        Task<long> size = GetUnitSizeAsync(index, cancellationToken);
+        if (await IfExistsAsync(size).NoContext() && await size.NoContext() > length)
         {
             await ApplyToUnitAsync(index, Fence(new(), isRemoval: true).Truncate(length), cancellationToken).NoContext();
         }
@@ -319,7 +322,7 @@ internal sealed class StripeIntent
         {
             long first = last + skip + 1;
             bool[] exists = first + ProbeWindow > int.MaxValue ? [] : await Task.WhenAll(Enumerable.Range((int)first, ProbeWindow)
-                .Select(index => IfExistsAsync(_stripes.StatAsync(GetUnitName(index), cancellationToken)))).NoContext();
+                .Select(index => IfExistsAsync(GetUnitSizeAsync(index, cancellationToken)))).NoContext();
             if (Array.LastIndexOf(exists, true) is >= 0 and var found)
             {
                 (last, skip) = ((int)first + found, (2 * skip) + ProbeWindow);

@@ -60,11 +60,11 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         {
             OperationResult head = await pool.OperateAsync(name, new ObjectOperation().Stat().GetXattrs(), cancellationToken).NoContext();
             StripedInfo info = StripedObject.Describe(name, head, out StripeLayout? layout);
-            return new Head(info.Size, info.Version, layout);
+            return new Head(info.Size, info.Version, layout, head.Steps[0].Info!.Value.Size);
         }
         catch (ObjectNotFoundException) when (Size is null)
         {
-            return new Head(0, null, null);
+            return new Head(0, null, null, 0);
         }
     }
 
@@ -79,6 +79,7 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             return null;
         }
 
+        RequireUnitSize(0, head.FirstUnitSize, Math.Min(head.Size, next.GetUnitLength(0)));
         if ((next.Size - head.Size) / next.ObjectSize > MaxNewUnits || next.Size / next.ObjectSize >= int.MaxValue)
         {
             throw new CairnException(
@@ -131,11 +132,20 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
                 ObjectOperation read = new ObjectOperation().AssertVersion(head.Version!.Value).GetXattrs().Read(start, valid);
                 operation.WriteFull((await pool.OperateAsync(name, read, cancellationToken).NoContext()).Steps[2].Data);
             }
+            else if (valid == 0)
+            {
+                operation.WriteFull(default); // An earlier writer may have left data beyond the end.
+            }
             else
             {
-                // An earlier writer may have left data beyond the end.
-                _ = valid == 0 ? operation.WriteFull(default) : valid < length ? operation.AssertExists().Truncate(valid)
-                    : operation.AssertExists();
+                long size = await intent.GetUnitSizeAsync(index, cancellationToken).NoContext();
+                if (size < valid)
+                {
+                    await ThrowIfReplacedAsync(head, cancellationToken).NoContext();
+                }
+
+                RequireUnitSize(index, size, valid);
+                _ = valid < length ? operation.AssertExists().Truncate(valid) : operation.AssertExists();
             }
 
             AddData(operation, head, start, length);
@@ -143,10 +153,26 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         }
         catch (ObjectNotFoundException e)
         {
-            Head found = await ReadHeadAsync(cancellationToken).NoContext();
-            throw head.Layout is null || found.Layout != head.Layout
-                ? new ConditionFailedException($"'{name}' was replaced", CairnStatus.CompareFailed)
-                : new CairnException(CairnStatus.IoError, $"cannot write to '{name}': its stripe unit {index} is missing", e);
+            await ThrowIfReplacedAsync(head, cancellationToken).NoContext();
+            throw new CairnException(CairnStatus.IoError, $"cannot write to '{name}': its stripe unit {index} is missing", e);
+        }
+    }
+
+    private async Task ThrowIfReplacedAsync(Head head, CancellationToken cancellationToken)
+    {
+        if (head.Layout is null || (await ReadHeadAsync(cancellationToken).NoContext()).Layout != head.Layout)
+        {
+            throw new ConditionFailedException($"'{name}' was replaced", CairnStatus.CompareFailed);
+        }
+    }
+
+    /// <summary>A write or truncation would pad a short stripe unit, and its lost data would then read as zeros.</summary>
+    private void RequireUnitSize(int index, long size, long expected)
+    {
+        if (size < expected)
+        {
+            throw new CairnException(
+                CairnStatus.IoError, $"cannot write to '{name}': its stripe unit {index} has only {size} of {expected} bytes");
         }
     }
 
@@ -180,5 +206,5 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     }
 
     /// <param name="Version">Null if the object does not exist.</param>
-    private sealed record Head(long Size, ObjectVersion? Version, StripeLayout? Layout);
+    private sealed record Head(long Size, ObjectVersion? Version, StripeLayout? Layout, long FirstUnitSize);
 }

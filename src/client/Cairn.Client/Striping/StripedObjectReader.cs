@@ -26,9 +26,15 @@ internal sealed class StripedObjectReader(PoolContext pool, PoolContext stripes,
         }
         catch (CairnException e) when (e is ObjectNotFoundException or ConditionFailedException)
         {
-            return layout is not null && e is ConditionFailedException && await IsStillPresentAsync(cancellationToken).NoContext()
+            if (layout is null || !await IsStillPresentAsync(cancellationToken).NoContext())
+            {
+                throw CreateChangedError(e.Status, e);
+            }
+
+            return e is ConditionFailedException
                 ? await ReadAsync(offset, length, cancellationToken).NoContext()
-                : throw CreateChangedError(e.Status, e);
+                : throw new CairnException(
+                    CairnStatus.IoError, $"cannot read '{name}': its stripe unit {offset / StripeUnitBytes} is missing", e);
         }
 
         if (read.Memory.Length != length)
