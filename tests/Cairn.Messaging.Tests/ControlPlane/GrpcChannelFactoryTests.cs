@@ -64,6 +64,34 @@ public sealed class GrpcChannelFactoryTests : IDisposable
         Assert.Contains(address.ToString(), failure.Status.Detail, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task A_daemon_that_needs_seconds_for_every_handshake_is_reached()
+    {
+        await using FakeMonitor monitor = new(_cluster.IssueIdentity(EntityName.Monitor("a")));
+        using TcpListener slow = new(IPAddress.Loopback, 0);
+        slow.Start();
+        HostPort address = new("127.0.0.1", ((IPEndPoint)slow.LocalEndpoint).Port);
+        using GrpcChannel channel =
+            GrpcChannelFactory.Create(address, _cluster.IssueIdentity(EntityName.Client("admin")), EntityType.Monitor);
+        using CancellationTokenSource limit = new(Hang.Limit);
+
+        Task<bool> call = CallUntilAnsweredAsync(channel, limit.Token);
+        for (Task<TcpClient> next; await Task.WhenAny(call, next = slow.AcceptTcpClientAsync()) == next;)
+        {
+            _ = ForwardAsync(await next);
+        }
+
+        Assert.True(await call);
+
+        async Task ForwardAsync(TcpClient accepted)
+        {
+            using TcpClient client = accepted, server = new();
+            await Task.Delay(TimeSpan.FromSeconds(2.5));
+            await server.ConnectAsync(IPAddress.Loopback, monitor.Address.Port);
+            await Task.WhenAny(client.GetStream().CopyToAsync(server.GetStream()), server.GetStream().CopyToAsync(client.GetStream()));
+        }
+    }
+
     private static async Task<bool> CallUntilAnsweredAsync(GrpcChannel channel, CancellationToken stop)
     {
         MonitorService.MonitorServiceClient monitor = new(channel);

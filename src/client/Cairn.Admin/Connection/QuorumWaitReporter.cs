@@ -76,12 +76,14 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
         {
             // One probe is not enough: a leader reports a quorum until it notices that the others have failed.
             bool isReported = _missing is not null;
-            while (!isReported)
+            for (int unanswered = 0; !isReported;)
             {
-                await Task.Delay(NoticeDelay, monitors.Time, responded);
+                // Each probe costs a handshake, which a monitor that is too busy to respond cannot afford every second.
+                await Task.Delay(NoticeDelay * (1 + unanswered), monitors.Time, responded);
                 QuorumProbeResult probeResult = await ProbeWithRetryAsync(responded);
                 // The names are known once any monitor has responded. If it was too slow at first, a second notice corrects the first.
                 bool hasNames = probeResult.Monitors.All(static m => m.Name.Length > 0);
+                unanswered = hasNames ? 0 : unanswered + 1;
                 if (probeResult.GetNoQuorumReason() is { } missing && (_missing is null || hasNames))
                 {
                     _missing = missing;

@@ -174,7 +174,7 @@ internal sealed class LeaderGateway(
     /// <summary>Returns a gRPC client for another monitor.</summary>
     public MonitorService.MonitorServiceClient GetClient(MonitorPeer peer) => new(_channels.GetOrAdd(
         peer.Address,
-        static (address, identity) => GrpcChannelFactory.Create(address, identity, EntityType.Monitor, TimeSpan.FromSeconds(1)),
+        static (address, identity) => GrpcChannelFactory.Create(address, identity, EntityType.Monitor),
         identity));
 
     /// <summary>Queries the status of another monitor.</summary>

@@ -16,6 +16,15 @@ public static class GrpcChannelFactory
     /// <summary>The maximum message size in either direction. It is large enough for the full map of a large cluster.</summary>
     public const int MaxMessageBytes = 64 << 20;
 
+    /// <summary>The kernel accepts a connection however busy the daemon is, so this detects only a host that is unreachable.</summary>
+    private static readonly TimeSpan TcpConnectTimeout = TimeSpan.FromSeconds(2);
+
+    /// <summary>
+    /// Includes the TLS handshake. If callers abandoned it early and started again, a busy daemon would complete none. It is shorter than
+    /// the usual deadline of 10 s, so that a hung daemon is reported as unavailable.
+    /// </summary>
+    private static readonly TimeSpan DefaultConnectTimeout = TimeSpan.FromSeconds(8);
+
     /// <param name="address">The daemon's address.</param>
     /// <param name="peerType">The required type of the peer, so that a client cannot mistake an OSD's reply for a monitor's.</param>
     public static GrpcChannel Create(HostPort address, EntityIdentity identity, EntityType peerType, TimeSpan? connectTimeout = null) =>
@@ -46,7 +55,7 @@ public static class GrpcChannelFactory
     {
         SocketsHttpHandler handler = new()
         {
-            ConnectTimeout = connectTimeout ?? TimeSpan.FromSeconds(2),
+            ConnectTimeout = connectTimeout ?? DefaultConnectTimeout,
             // With a custom callback, the channel does not connect before the first call. This avoids a hang in Grpc.Net.Client 2.85: once
             // connecting has failed for the duration of ConnectTimeout, it sometimes waits forever for an attempt that is never started.
             ConnectCallback = ConnectAsync,
@@ -95,10 +104,16 @@ public static class GrpcChannelFactory
     private static async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellationToken)
     {
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        using TimeoutSource limit = new(TcpConnectTimeout, TimeProvider.System, cancellationToken);
         try
         {
-            await socket.ConnectAsync(context.DnsEndPoint, cancellationToken).ConfigureAwait(false);
+            await socket.ConnectAsync(context.DnsEndPoint, limit.Token).ConfigureAwait(false);
             return new NetworkStream(socket, ownsSocket: true);
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            socket.Dispose();
+            throw new SocketException((int)SocketError.TimedOut);
         }
         catch
         {
