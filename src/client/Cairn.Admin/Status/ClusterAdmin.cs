@@ -67,30 +67,35 @@ public sealed class ClusterAdmin
     public async Task<ClusterVersions> GetVersionsAsync(CancellationToken cancellationToken = default)
     {
         // The monitors are queried in turn. During an upgrade, some of them may not support the call.
-        RpcException? last = null;
+        bool isUnsupported = false;
         foreach (MonitorService.MonitorServiceClient monitor in _monitors.Clients)
         {
             try
             {
-                VersionsReply reply = await monitor.VersionsAsync(
-                    new(), deadline: _monitors.Time.GetDeadline(TimeSpan.FromSeconds(5)), cancellationToken: cancellationToken);
-                IEnumerable<DaemonVersion> daemons = reply.Daemons.Select(static d => new DaemonVersion(d.Name, d.Version, d.FeatureLevel));
-                return new ClusterVersions([.. daemons], reply.FeatureLevel, reply.OsdFeatureLevel, [.. reply.Waiting]);
+                return Convert(await monitor.VersionsAsync(
+                    new(), deadline: _monitors.Time.GetDeadline(TimeSpan.FromSeconds(5)), cancellationToken: cancellationToken));
             }
             catch (RpcException e)
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                last = e.StatusCode == StatusCode.Unimplemented ? e
-                    : e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded ? last ?? e
-                    : throw AdminException.From(e);
+                isUnsupported = e.StatusCode switch
+                {
+                    StatusCode.Unimplemented => true,
+                    StatusCode.Unavailable or StatusCode.DeadlineExceeded => isUnsupported,
+                    _ => throw AdminException.From(e),
+                };
             }
         }
 
-        throw last?.StatusCode == StatusCode.Unimplemented
-            ? new AdminException(
+        return isUnsupported
+            ? throw new AdminException(
                 ErrorCode.UpgradeRequired,
                 "the monitors are running an older release that does not report versions; upgrade at least one monitor first")
-            : new AdminException(ErrorCode.MonitorUnreachable, $"no monitor responded: {last?.Status.Detail}");
+            : Convert(await _monitors.CallAsync(static (m, call) => m.VersionsAsync(new(), call), cancellationToken));
+
+        static ClusterVersions Convert(VersionsReply reply) => new(
+            [.. reply.Daemons.Select(static d => new DaemonVersion(d.Name, d.Version, d.FeatureLevel))], reply.FeatureLevel,
+            reply.OsdFeatureLevel, [.. reply.Waiting]);
     }
 
     /// <summary>Reads the cluster log, oldest record first.</summary>

@@ -121,32 +121,36 @@ internal static class StatusCommands
     public static Command SupportBundle => Define(
         "support-bundle", "Collect the cluster's state and this host's logs into one archive. Keys and user data are not included.",
         LocalPath("file", "Output file. Default: cairn-support-TIME.tar.gz.").Optional(),
-        (cli, file) => cli.ShowAsync(
-            cli.Admin.WriteSupportBundleAsync(
-                file ?? $"cairn-support-{cli.Time.GetUtcNow():yyyyMMdd-HHmmss}.tar.gz",
-                BundledCommands.Select(static line => line.Split(' ')).ToDictionary(
-                    static words => string.Join('-', words.TakeWhile(static w => w[0] != '-')) + (words[^1] == "json" ? ".json" : ".txt"),
-                    words => (Func<Task<string>>)(() => CaptureAsync(cli, words))),
-                cli.Token),
-            static bundle =>
-            [
-                $"wrote {bundle.Files} files to {bundle.Path}. The bundle contains no keys or user data, but does contain the names of "
-                    + "hosts, clients, pools and some objects.",
-                .. bundle.Missing.Select(static line => $"not collected: {line}"),
-            ]));
+        WriteSupportBundleAsync);
 
     private static Parameter<TimeSpan> Timeout => Duration("--timeout", "Maximum time to wait. Default: 120s.", "120s");
 
     private static async Task ShowWaitAsync(Invocation cli, string state, Task<TimeSpan> wait) => await cli.Show(
         new WaitResultView((await wait).TotalSeconds), r => [$"{state} after {FormatDuration(TimeSpan.FromSeconds(r.Seconds))}"]);
 
-    private static async Task<string> CaptureAsync(Invocation cli, string[] words)
+    private static async Task WriteSupportBundleAsync(Invocation cli, string? file)
+    {
+        // The monitors may be overloaded, so the commands share one connection.
+        await using CairnAdmin shared = cli.CreateAdmin(notify: null);
+        await cli.ShowAsync(
+            cli.Admin.WriteSupportBundleAsync(
+                file ?? $"cairn-support-{cli.Time.GetUtcNow():yyyyMMdd-HHmmss}.tar.gz",
+                BundledCommands.Select(static line => line.Split(' ')).ToDictionary(
+                    static words => string.Join('-', words.TakeWhile(static w => w[0] != '-')) + (words[^1] == "json" ? ".json" : ".txt"),
+                    words => (Func<Task<string>>)(() => CaptureAsync(shared, cli.User is null ? words : [.. words, "--as", cli.User]))),
+                cli.Token),
+            static bundle =>
+            [
+                $"wrote {bundle.Files} files to {bundle.Path}. The bundle contains no keys or user data, but does contain the names of "
+                    + "hosts, clients, pools and some objects.",
+                .. bundle.Missing.Select(static line => $"not collected: {line}"),
+            ]);
+    }
+
+    private static async Task<string> CaptureAsync(CairnAdmin admin, string[] args)
     {
         using StringWriter output = new(), error = new();
-        string[] args =
-            [.. words, "--conf", cli.ConfigFile, "--id", cli.ClientId, .. cli.Settings.SelectMany(static s => new[] { "-o", s }),
-                .. cli.User is null ? [] : new[] { "--as", cli.User }];
-        return await CommandLine.RunAsync(args, output, error) == ExitCode.Success || output.GetStringBuilder().Length > 0
+        return await CommandLine.RunAsync(args, output, error, admin) == ExitCode.Success || output.GetStringBuilder().Length > 0
             ? output.ToString()
             : throw new AdminException(ErrorCode.Failed, error.ToString());
     }

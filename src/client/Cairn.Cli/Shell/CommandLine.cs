@@ -1,5 +1,6 @@
 using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
+using Cairn.Admin;
 using Cairn.Cli.Commands;
 using Cairn.Cli.Volumes;
 
@@ -8,7 +9,8 @@ namespace Cairn.Cli.Shell;
 /// <summary>The `cairn` command line: parses the arguments, runs the command, and turns failures into a message and an exit code.</summary>
 internal static class CommandLine
 {
-    public static async Task<int> RunAsync(string[] args, TextWriter output, TextWriter error)
+    /// <param name="admin">The connection to use, which the caller disposes. If null, the command opens its own.</param>
+    public static async Task<int> RunAsync(string[] args, TextWriter output, TextWriter error, CairnAdmin? admin = null)
     {
         string? hint = CephAliases.FindHint(args);
         args = hint is null ? CephAliases.Translate(args) ?? args : args;
@@ -45,7 +47,7 @@ internal static class CommandLine
 
         try
         {
-            return await parsed.InvokeAsync(new InvocationConfiguration
+            return await parsed.InvokeAsync(new Invocation.Configuration(admin)
             {
                 Output = output,
                 Error = error,

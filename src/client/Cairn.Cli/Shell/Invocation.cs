@@ -51,14 +51,16 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
 
     public CairnAdmin Admin => User is null ? OwnAdmin : OwnAdmin.ActAs(User);
 
-    private CairnAdmin OwnAdmin => _admin ??= new CairnAdmin(
+    private CairnAdmin OwnAdmin => (parsed.InvocationConfiguration as Configuration)?.Admin ?? (_admin ??= CreateAdmin(Notify));
+
+    public CairnAdmin CreateAdmin(Action<string>? notify) => new(
         new CairnClientOptions
         {
             Entity = $"client.{ClientId}",
             ConfigFile = ConfigFile,
             Settings = ParseSettings(Settings).Reverse().DistinctBy(static s => s.Key).ToDictionary(),
         },
-        Notify);
+        notify);
 
     public static string ToJson<T>(T result) => JsonSerializer.Serialize(result, (JsonTypeInfo<T>)Json.GetTypeInfo(typeof(T))!);
 
@@ -90,4 +92,10 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
         ShowAsync(change, static outcome => [outcome.Message.Length > 0 ? outcome.Message : $"applied in epoch {outcome.Epoch}"]);
 
     public ValueTask DisposeAsync() => _admin?.DisposeAsync() ?? ValueTask.CompletedTask;
+
+    /// <summary>Lets commands share a connection.</summary>
+    public sealed class Configuration(CairnAdmin? admin) : InvocationConfiguration
+    {
+        public CairnAdmin? Admin => admin;
+    }
 }
