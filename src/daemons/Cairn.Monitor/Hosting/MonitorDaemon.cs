@@ -98,7 +98,7 @@ internal sealed class MonitorDaemon(
         HealthRecorder recorder = new(proposer, feed, clock);
         HealthWatcher healthWatcher = new(node, events, status, gateway, history, exitReports, recorder, time, _logger);
         MuteExpiryTask mutes = new(node, proposer, feed, leaderState, status, time, _logger);
-        MembershipRpcHandler membershipRpcHandler = new(node, proposer, gateway, members, settings);
+        MembershipRpcHandler membershipRpcHandler = new(node, proposer, gateway, members, settings, time);
         Rpc = new MonitorRpcService(
             gateway,
             new CommandRpcHandler(proposer, feed, settingsProvider, status, safety, membershipRpcHandler, volumes, identity, _logger),

@@ -16,9 +16,14 @@ namespace Cairn.Monitor.Service;
 
 /// <summary>Handles the leader's part of adding and removing monitors.</summary>
 internal sealed class MembershipRpcHandler(
-    RaftNode node, Proposer proposer, LeaderGateway gateway, MonitorMembership members, MonitorSettings settings)
+    RaftNode node, Proposer proposer, LeaderGateway gateway, MonitorMembership members, MonitorSettings settings, TimeProvider time)
 {
     private const int PartBytes = 1 << 20;
+
+    /// <summary>A new leader has not contacted every monitor yet, and a busy monitor may miss one probe.</summary>
+    private static readonly TimeSpan ContactTimeout = TimeSpan.FromSeconds(5);
+
+    private static readonly TimeSpan ProbeInterval = TimeSpan.FromMilliseconds(200);
 
     /// <summary>Validates and prepares a command before it is proposed.</summary>
     /// <returns>The reason why the command is refused, or null if it can be proposed.</returns>
@@ -39,7 +44,7 @@ internal sealed class MembershipRpcHandler(
         {
             await node.ConfirmLeadershipAsync(cancellationToken);
             revoke.ReachableMonitors.Clear();
-            revoke.ReachableMonitors.Add(await GetReachableMonitorsAsync(cancellationToken));
+            revoke.ReachableMonitors.Add(await WaitForOthersAsync(revoke.Host.Replace('.', '-'), cancellationToken));
         }
 
         if (command.MonRemove is not { } remove || members.Local.FindMember(remove.Name) is null)
@@ -49,7 +54,7 @@ internal sealed class MembershipRpcHandler(
 
         await node.ConfirmLeadershipAsync(cancellationToken);
         MonitorMap monitors = members.Local;
-        if (MembershipPolicy.ValidateRemoval(monitors, remove.Name, await GetReachableMonitorsAsync(cancellationToken)) is { } reason)
+        if (MembershipPolicy.ValidateRemoval(monitors, remove.Name, await WaitForOthersAsync(remove.Name, cancellationToken)) is { } reason)
         {
             return (ErrorCode.QuorumAtRisk, reason);
         }
@@ -62,6 +67,22 @@ internal sealed class MembershipRpcHandler(
 
         remove.Version = monitors.Version;
         return null;
+    }
+
+    /// <summary>Returns the reachable monitors as soon as they can keep the quorum without one monitor, or else after a timeout.</summary>
+    private async Task<string[]> WaitForOthersAsync(string leaving, CancellationToken cancellationToken)
+    {
+        for (long start = time.GetTimestamp(); ; await Task.Delay(ProbeInterval, time, cancellationToken))
+        {
+            string[] reachable = await GetReachableMonitorsAsync(cancellationToken);
+            if (reachable.Length == members.Local.Members.Length || time.GetElapsedTime(start) > ContactTimeout
+                || MembershipPolicy.ValidateRemoval(members.Local, leaving, reachable) is null)
+            {
+                return reachable;
+            }
+
+            await node.ConfirmLeadershipAsync(cancellationToken);
+        }
     }
 
     /// <summary>Probes the monitors that Raft considers available, because Raft takes a while to detect a failure.</summary>
