@@ -288,6 +288,7 @@ public interface IPoolContext
     /// <exception cref="CairnException">
     /// <see cref="CairnStatus.TooLarge"/>: too much has changed, or in more than about 2,000 separate places. Copy it from the snapshot.
     /// </exception>
+    /// <exception cref="StripedFileException">It is or was striped. Use <see cref="IStripedObject.RestoreAsync"/>.</exception>
     /// <remarks>To be able to undo this, create a snapshot first.</remarks>
     Task<ObjectVersion> RestoreAsync(string name, long snapshot, CancellationToken cancellationToken = default);
 

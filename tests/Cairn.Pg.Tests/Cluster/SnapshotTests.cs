@@ -357,6 +357,19 @@ public sealed class SnapshotTests
         Assert.Equal(OpStatus.NoSuchSnapshot, _cluster.Execute("a", new RollbackOp(second + 1)).Status);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void An_object_that_was_striped_at_the_snapshot_is_not_rolled_back_without_its_other_stripe_units(bool isRemoved)
+    {
+        _cluster.Execute("a", new WriteFullOp("one"u8.ToArray()), new SetXattrOp(StripedObjectFormat.LayoutXattr, "1"u8.ToArray()));
+        ulong striped = _cluster.CreateSnapshot();
+        _cluster.Execute("a", new RemoveXattrOp(StripedObjectFormat.LayoutXattr), isRemoved ? new RemoveOp() : new TruncateOp(1));
+
+        Assert.Equal(OpStatus.Striped, _cluster.Execute("a", new RollbackOp(striped)).Status);
+        Assert.Equal(isRemoved ? OpStatus.NotFound : OpStatus.Ok, _cluster.Execute("a", new StatOp()).Status);
+    }
+
     [Fact]
     public void Differences_between_snapshots_are_reported_without_reading_data()
     {

@@ -12,7 +12,7 @@ namespace Cairn.Pg.Ops;
 /// </remarks>
 internal static class StripedObjectGuard
 {
-    private static readonly OpError StripedError = new(
+    public static OpError StripedError { get; } = new(
         OpStatus.Striped,
         "the object is striped, and this operation would access only its first stripe unit; use 'cairn get', 'cairn put' or 'cairn rm', "
         + "or see objects.proto for the striping format");

@@ -163,6 +163,12 @@ internal static class WriteStepExecutor
             return null; // The object has not changed since the snapshot.
         }
 
+        IReadOnlyList<KeyValuePair<string, byte[]>> xattrs = context.Object.GetStoredXattrs(then.Id);
+        if (xattrs.Any(static x => x.Key == StripedObjectFormat.LayoutXattr))
+        {
+            return StripedObjectGuard.StripedError; // Its other stripe units may have been changed or removed since.
+        }
+
         (IReadOnlyList<StoredRange> changed, List<StoredRange> stored) = FindRangesToRestore(context.Object, step.Snapshot, then);
         IReadOnlyList<KeyValuePair<string, byte[]>> omap = context.Object.GetStoredOmap(then.Id, context.Limits.MaxOmapEntries + 1);
         if (changed.Sum(static r => (long)r.Length) > context.Limits.MaxOperationBytes || omap.Count > context.Limits.MaxOmapEntries
@@ -193,7 +199,7 @@ internal static class WriteStepExecutor
         }
 
         context.Object.ClearXattrs();
-        foreach (var (name, value) in context.Object.GetStoredXattrs(then.Id))
+        foreach (var (name, value) in xattrs)
         {
             context.Object.SetXattr(name, value);
         }
