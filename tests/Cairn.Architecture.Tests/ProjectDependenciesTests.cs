@@ -81,5 +81,5 @@ public sealed class ProjectDependenciesTests
     [Fact]
     public void The_simulation_references_only_the_core_and_the_client_libraries() => Assert.Empty(
         ProjectFile.GetReferences(ProjectFile.FindProjects("tests")["Cairn.Simulation"])
-            .Except(ProjectDependencies.Core).Except(["Cairn.Client", "Cairn.Messaging", "Cairn.Volumes"]));
+            .Except(ProjectDependencies.Core).Except(["Cairn.Client", "Cairn.Messaging", "Cairn.Volumes", "Cairn.Buckets"]));
 }

@@ -109,7 +109,8 @@ public sealed partial class MutantCore
 
     /// <returns>The first violation that the simulator found with this seed, or null if there is none.</returns>
     public string? Run(ulong seed, SourcePatch patch) =>
-        _run.CreateDelegate<Func<ulong, bool?, bool, bool, string?>>()(seed, patch.Volumes, patch.IsErasure, patch.IsLeases);
+        _run.CreateDelegate<Func<ulong, bool?, bool, bool, bool, string?>>()(
+            seed, patch.Volumes, patch.IsErasure, patch.IsLeases, patch.IsBuckets);
 
     /// <summary>
     /// Loads the mutated project, and separate copies of all other product and simulator assemblies so that they do not bind to the real

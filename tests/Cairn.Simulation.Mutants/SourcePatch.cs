@@ -27,6 +27,8 @@ public sealed class SourcePatch
     /// <summary>Whether the bug needs locks or watches, which its name indicates.</summary>
     public bool IsLeases => Name.StartsWith('l');
 
+    public bool IsBuckets => Name.StartsWith('b');
+
     public IEnumerable<string> Files => _hunks.Select(static h => h.File).Distinct();
 
     public static SourcePatch Read(string path)

@@ -6,7 +6,7 @@ namespace Cairn.Simulation;
 public static class MutantEntryPoint
 {
     /// <returns>The first violation, or null if there is none.</returns>
-    public static string? Run(ulong seed, bool? volumes, bool erasure, bool leases) =>
-        Simulation.Run(seed, Scenario.FromSeed(seed, new ScenarioOverrides { Volumes = volumes, Erasure = erasure, Leases = leases }))
+    public static string? Run(ulong seed, bool? volumes, bool erasure, bool leases, bool buckets) =>
+        Simulation.Run(seed, new ScenarioOverrides { Volumes = volumes, Erasure = erasure, Leases = leases, Buckets = buckets })
             .Violations.FirstOrDefault()?.ToString();
 }

@@ -1,3 +1,4 @@
+using Cairn.Simulation.Buckets;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Faults;
 using Cairn.Simulation.Network;
@@ -8,7 +9,7 @@ using Cairn.Simulation.Workloads;
 
 namespace Cairn.Simulation;
 
-// This part of the class derives the scenarios of volumes and of leases. Their clusters are small, because their subject is not the PGs.
+// This part of the class derives the scenarios of the libraries. Their clusters are small, because their subject is not the PGs.
 public sealed partial record Scenario
 {
     private const double VolumeShare = 0.3;
@@ -26,6 +27,19 @@ public sealed partial record Scenario
                 .. CreateFaults(random, limits.Faults, pgNumMax: 4, mayLoseDisks: false).Where(
                     f => f is OsdKillFault or OsdAdminFault or StalePrimaryFault && basis.Faults.All(b => b.GetType() != f.GetType())),
             ],
+        };
+    }
+
+    private static Scenario CreateBucketScenario(SeededRandom random, ScenarioOverrides limits)
+    {
+        Scenario basis = CreateLeaseScenario(random, limits with { Seconds = limits.Seconds ?? 15 });
+        IFault[] faults = random.NextBool(0.5) ? [] : [.. basis.Faults.Where(static f => f is not FullDiskFault)];
+        return basis with
+        {
+            Workload = new BucketWorkload(
+                (int)random.NextInRange(2, 3), isVersioned: random.NextBool(0.5), faults.Length > 0,
+                random.NextInRange(500_000, 4_000_000)),
+            Faults = faults,
         };
     }
 

@@ -41,6 +41,11 @@ public sealed partial record Scenario
     {
         bool isErasure = limits.Erasure ?? (limits.Osds is null && new SeededRandom(seed ^ 0xe2a5).NextBool(0.15));
         var libraryRandom = new SeededRandom(seed ^ 0x7012e5);
+        if (limits.Buckets)
+        {
+            return CreateBucketScenario(libraryRandom, limits);
+        }
+
         if ((limits.Leases ? CreateLeaseScenario(libraryRandom, limits) : CreateVolumeScenario(libraryRandom, limits)) is { } library)
         {
             return isErasure ? WithErasureCoding(library, new SeededRandom(seed ^ 0xec0de), limits) : library;

@@ -19,6 +19,9 @@ public sealed record ScenarioOverrides
     /// <summary>Whether all scenarios are about locks and watches. Otherwise none is.</summary>
     public bool Leases { get; init; }
 
+    /// <summary>Whether to run the scenarios of S3 buckets.</summary>
+    public bool Buckets { get; init; }
+
     /// <summary>Whether to run pairs of destructive commands instead of scenarios. The other overrides do not apply to them.</summary>
     public bool Pairs { get; init; }
 
@@ -35,6 +38,7 @@ public sealed record ScenarioOverrides
         Disaster is { } disaster ? $" --disasters {(disaster ? "all" : "none")}" : "",
         Volumes is { } volumes ? $" --volumes {(volumes ? "all" : "none")}" : "",
         Leases ? " --leases all" : "",
+        Buckets ? " --buckets all" : "",
         Pairs ? " --pairs all" : "",
         Erasure is { } erasure ? $" --erasure {(erasure ? "all" : "none")}" : "",
         Seconds is { } seconds ? FormattableString.Invariant($" --seconds {seconds}") : "");

@@ -5,6 +5,7 @@ using Cairn.Maps.Commands;
 using Cairn.Pg;
 using Cairn.Pg.Info;
 using Cairn.Simulation.Administration;
+using Cairn.Simulation.Buckets;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
@@ -66,7 +67,8 @@ public sealed class Simulation
         SimCluster simCluster = simulation._simCluster;
         return new SimulationResult(
             seed, simulation._violations,
-            volumes?.Operations ?? (scenario.Workload as LeaseWorkload)?.Operations ?? simCluster.Operations.Count,
+            volumes?.Operations ?? (scenario.Workload as LeaseWorkload)?.Operations
+                ?? (scenario.Workload as BucketWorkload)?.Operations ?? simCluster.Operations.Count,
             simCluster.Events.ProcessedCount, simCluster.Events.NowUs, simCluster.Coverage, trace);
     }
 

@@ -11,6 +11,7 @@ WriteDaemonPage("cairn-mon", Cairn.Monitor.Hosting.MonitorCommandLine.Build());
 WriteDaemonPage("cairn-osd", Cairn.Osd.Commands.OsdCommandLine.Build());
 WriteDaemonPage("cairn-nbd", Cairn.Nbd.Commands.NbdCommandLine.Build());
 WriteDaemonPage("cairn-csi", Cairn.Csi.CsiCommandLine.Build());
+WriteDaemonPage("cairn-s3", Cairn.S3.Hosting.S3CommandLine.Build());
 Write("cairn.conf.5", OtherPages.GenerateConfigPage(version));
 foreach (string script in args[1..])
 {

@@ -10,6 +10,7 @@ using Cairn.Linux;
 using Cairn.Monitor.Hosting;
 using Cairn.Nbd.Commands;
 using Cairn.Osd.Commands;
+using Cairn.S3.Hosting;
 
 EscapingTextWriter.Install();
 if (args is ["--version"])
@@ -31,6 +32,8 @@ switch (CurrentProcess.Name)
         return await RunDaemonAsync(NbdCommandLine.Build(), NbdCommandLine.ShutdownTimeout);
     case "cairn-csi":
         return await RunDaemonAsync(CsiCommandLine.Build(), TimeSpan.FromSeconds(5));
+    case "cairn-s3":
+        return await RunDaemonAsync(S3CommandLine.Build(), TimeSpan.FromSeconds(10));
     default:
         return await CommandLine.RunAsync(args, StandardOutput.OpenText(), Console.Error);
 }

@@ -11,6 +11,7 @@ using Cairn.Admin.Operations;
 using Cairn.Admin.Osds;
 using Cairn.Admin.Pgs;
 using Cairn.Admin.Pools;
+using Cairn.Admin.S3;
 using Cairn.Admin.Status;
 using Cairn.Admin.Support;
 using Cairn.Admin.Volumes;
@@ -79,6 +80,9 @@ public sealed class CairnAdmin : IAsyncDisposable
 
     /// <summary>Volumes across pools.</summary>
     public VolumeAdmin Volumes => new(_connection);
+
+    /// <summary>The users, keys, quotas and buckets of the S3 gateway.</summary>
+    public S3Admin S3 => new(_connection);
 
     /// <summary>Benchmarks.</summary>
     public BenchAdmin Bench => new(_connection);

@@ -10,14 +10,15 @@ internal static class DaemonProcessRunner
     {
         Directory.CreateDirectory(Path.GetDirectoryName(cluster.GetLogPath(daemon))!);
         // Both the shell and setsid exec, so the PID that we get is the daemon's.
-        ProcessStartInfo start = new("/bin/sh")
+        string[] command = daemon.IsGateway ? [ClusterDiscovery.FindExecutable("cairn-s3"), "--http", $"{DevGateway.GetAddress(cluster)}"]
+            : [ClusterDiscovery.FindExecutable(daemon.IsMonitor ? "cairn-mon" : "cairn-osd"), "--id", daemon.Id];
+        ProcessStartInfo start = new(
+            "/bin/sh",
+            [
+                "-c", "log=$1; shift; exec setsid \"$@\" >>\"$log\" 2>&1 </dev/null", "sh", cluster.GetLogPath(daemon), .. command,
+                "--conf", cluster.ConfPath,
+            ])
         {
-            ArgumentList =
-            {
-                "-c", "log=$1; shift; exec setsid \"$@\" >>\"$log\" 2>&1 </dev/null", "sh", cluster.GetLogPath(daemon),
-                ClusterDiscovery.FindExecutable(daemon.IsMonitor ? "cairn-mon" : "cairn-osd"), "--id", daemon.Id, "--conf",
-                cluster.ConfPath,
-            },
             WorkingDirectory = cluster.RootDirectory,
         };
         start.Environment.Remove("NOTIFY_SOCKET");

@@ -24,7 +24,7 @@ internal sealed record DevCluster
 
     public IEnumerable<DevDaemon> Monitors => Daemons.Where(d => d.IsMonitor);
 
-    public IEnumerable<DevDaemon> Osds => Daemons.Where(d => !d.IsMonitor);
+    public IEnumerable<DevDaemon> Osds => Daemons.Where(d => !d.IsMonitor && !d.IsGateway);
 
     public string GetLogPath(DevDaemon daemon) => Path.Combine(RootDirectory, "log", daemon.Name + ".log");
 

@@ -20,6 +20,9 @@ public sealed class DevClusterAdmin
     /// <summary>Whether programs use this cluster when they are given no configuration file.</summary>
     public bool IsDefault => DevClusterPointerFile.Find()?.RootDirectory == _cluster.RootDirectory;
 
+    /// <summary>A shell script that points S3 clients at the cluster's gateway, or null if there is none.</summary>
+    public string? S3Environment => _cluster.Daemons.Any(static d => d.IsGateway) ? DevGateway.GetEnvironmentPath(_cluster) : null;
+
     /// <summary>Opens an existing cluster.</summary>
     /// <param name="directory">Its directory, or null for the default cluster.</param>
     /// <exception cref="AdminException">There is no such cluster.</exception>
@@ -35,11 +38,12 @@ public sealed class DevClusterAdmin
     public static async Task<DevClusterAdmin> UpAsync(
         DevClusterOptions options, Action<string>? notify = null, CancellationToken cancellationToken = default)
     {
+        bool LacksGateway(DevCluster existing) => options.S3 && !existing.Daemons.Any(static d => d.IsGateway);
         DevLauncher launcher = new(notify, Time);
         DevCluster cluster = Find(options.Directory) switch
         {
             null => await CreateAsync(launcher, options, cancellationToken),
-            { } old when old.Daemons.All(static d => d.IsAlive) => throw new AdminException(
+            { } old when old.Daemons.All(static d => d.IsAlive) && !LacksGateway(old) => throw new AdminException(
                 ErrorCode.DevClusterRunning,
                 $"a dev cluster is already running in {old.RootDirectory}; stop it with 'cairn dev down', or use --dir to create another"),
             { } old => await launcher.StartStoppedDaemonsAsync(old, old.Daemons, cancellationToken),
@@ -47,6 +51,12 @@ public sealed class DevClusterAdmin
         if (DevClusterPointerFile.FindRunning() is null)
         {
             DevClusterPointerFile.Write(cluster);
+        }
+
+        if (LacksGateway(cluster))
+        {
+            await DevGateway.SetUpAsync(cluster, cancellationToken);
+            cluster = await launcher.StartStoppedDaemonsAsync(cluster, [new DevDaemon { Name = DevGateway.Name }], cancellationToken);
         }
 
         return new DevClusterAdmin(cluster);
@@ -118,8 +128,12 @@ public sealed class DevClusterAdmin
     public async Task<(bool Removed, IReadOnlyList<string> Killed)> DownAsync(bool? purge = null, CancellationToken cancellationToken =
         default)
     {
-        // OSDs stop first, because they need the monitors to mark them down.
-        string[] killed = [.. await StopAsync(["osds"], cancellationToken), .. await StopAsync(["mons"], cancellationToken)];
+        // OSDs stop before the monitors, because they need the monitors to mark them down.
+        string[] killed =
+        [
+            .. await StopAsync(S3Environment is null ? [] : [DevGateway.Name], cancellationToken),
+            .. await StopAsync(["osds"], cancellationToken), .. await StopAsync(["mons"], cancellationToken),
+        ];
         purge ??= _cluster.OwnsDirectory;
         if (purge.Value)
         {

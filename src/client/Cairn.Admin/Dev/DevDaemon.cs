@@ -19,6 +19,9 @@ internal sealed record DevDaemon
     public bool IsMonitor => Name.StartsWith("mon.", StringComparison.Ordinal);
 
     [JsonIgnore]
+    public bool IsGateway => Name == DevGateway.Name;
+
+    [JsonIgnore]
     public string Id => Name[(Name.IndexOf('.', StringComparison.Ordinal) + 1)..];
 
     [JsonIgnore]

@@ -99,7 +99,16 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     public async Task<DevCluster> StartStoppedDaemonsAsync(
         DevCluster cluster, IEnumerable<DevDaemon> daemons, CancellationToken cancellationToken)
     {
-        DevDaemon[] dead = [.. daemons.Where(d => !d.IsAlive)];
+        ILookup<bool, DevDaemon> dead = daemons.Where(d => !d.IsAlive).ToLookup(d => d.IsGateway);
+        cluster = StartDaemons(await StartStorageAsync(cluster, [.. dead[false]], cancellationToken), dead[true]);
+        await WaitUntilAsync(
+            cluster, dead[true], "the S3 gateway to listen",
+            async _ => !dead.Contains(true) || await DevGateway.IsListeningAsync(cluster, cancellationToken), cancellationToken);
+        return cluster;
+    }
+
+    private async Task<DevCluster> StartStorageAsync(DevCluster cluster, DevDaemon[] dead, CancellationToken cancellationToken)
+    {
         DevDaemon[] deadOsds = [.. dead.Where(d => !d.IsMonitor)];
         cluster = StartDaemons(cluster, dead.Where(d => d.IsMonitor));
         await using MonitorConnection monitorConnection = Connect(KnownOptions.LoadConfig(cluster.ConfPath, "client.admin"));

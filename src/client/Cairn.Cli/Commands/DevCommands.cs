@@ -34,8 +34,9 @@ internal static class DevCommands
             Integer("--osds", "Number of OSDs. Each is placed on its own CRUSH host.", 4, 0, 64), Directory,
             Text("--address IP", "Loopback address that the daemons listen on. Default: a random address in 127.0.0.0/8."),
             Texts("--set NAME=VALUE", "Set a configuration option for the new cluster. Can be repeated."),
-            (cli, mons, osds, directory, address, set) =>
-                UpAsync(cli, new DevClusterOptions(directory, mons, osds, address, ParseSettings(set)))),
+            Flag("--s3", "Also start an S3 gateway, and create a user for it."),
+            (cli, mons, osds, directory, address, set, s3) =>
+                UpAsync(cli, new DevClusterOptions(directory, mons, osds, address, ParseSettings(set), s3))),
         Define("status", "Show the processes of the dev cluster. Exits with a nonzero status if any process is not running.", Cluster,
             (cli, cluster) =>
         {
@@ -100,6 +101,7 @@ internal static class DevCommands
             "  cairn status",
             "  cairn pool create mine && cairn put -p mine FILE && cairn ls -p mine",
             $"  cairn dev kill osd.0           # logs: {Path.Combine(s.Directory, "log")}",
+            .. cluster.S3Environment is { } script ? [$"  . {script} && aws s3 mb s3://mine"] : (string[])[],
             "  cairn dev down",
         ]);
     }

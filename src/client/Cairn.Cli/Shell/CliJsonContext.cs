@@ -14,6 +14,7 @@ using Cairn.Admin.Operations;
 using Cairn.Admin.Osds;
 using Cairn.Admin.Pgs;
 using Cairn.Admin.Pools;
+using Cairn.Admin.S3;
 using Cairn.Admin.Status;
 using Cairn.Admin.Support;
 using Cairn.Cli.Commands;
@@ -61,6 +62,9 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(QuorumStatus))]
 [JsonSerializable(typeof(RemoveResultView))]
 [JsonSerializable(typeof(RestoreResultView))]
+[JsonSerializable(typeof(S3Credentials))]
+[JsonSerializable(typeof(S3Quota))]
+[JsonSerializable(typeof(S3Setup))]
 [JsonSerializable(typeof(SafetyCheck))]
 [JsonSerializable(typeof(ScrubResult))]
 [JsonSerializable(typeof(SnapshotScheduleView))]
@@ -87,6 +91,10 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<OsdTreeRow>))]
 [JsonSerializable(typeof(IReadOnlyList<PgReport>))]
 [JsonSerializable(typeof(IReadOnlyList<PoolInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<S3BucketInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<S3UploadInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<S3User>))]
+[JsonSerializable(typeof(IReadOnlyList<S3UserUsage>))]
 [JsonSerializable(typeof(IReadOnlyList<SnapshotView>))]
 [JsonSerializable(typeof(IReadOnlyList<StoredFile>))]
 [JsonSerializable(typeof(IReadOnlyList<TrashEntryView>))]

@@ -1,0 +1,298 @@
+using Cairn.Buckets.Data;
+using Cairn.Buckets.Index;
+
+namespace Cairn.Buckets;
+
+/// <summary>Data to store.</summary>
+/// <param name="Stream">Must throw instead of ending if the data turns out to be invalid.</param>
+/// <param name="MaxLength">An upper bound on its length.</param>
+/// <param name="CipherKey">The key to encrypt it with.</param>
+public sealed record Payload(Stream Stream, long MaxLength, byte[]? CipherKey = null);
+
+/// <summary>A version together with what a lifecycle rule needs to know about its siblings.</summary>
+public readonly record struct VersionState(ObjectRecord Version, bool IsLatest, bool IsOnly);
+
+/// <summary>
+/// The objects of one bucket. Each key is linearizable. Callbacks run on the state that the write is conditional on, possibly several
+/// times, and refuse the write by throwing <see cref="S3Exception"/>.
+/// </summary>
+public sealed class Bucket
+{
+    /// <summary>A request that has taken longer, usually because it has waited for its client, checks the configuration again.</summary>
+    private static readonly TimeSpan ConfigLifetime = TimeSpan.FromMilliseconds(100);
+
+    private readonly UserRecord? _owner;
+    private readonly long _opened;
+
+    internal Bucket(BucketStore store, BucketRecord record, UserRecord? owner, BucketIndex index, BlobStore blobs) =>
+        (Store, Record, _owner, Index, Blobs, _opened) = (store, record, owner, index, blobs, store.Time.GetTimestamp());
+
+    public BucketRecord Record { get; }
+
+    public MultipartUploads Uploads => new(this);
+
+    internal bool IsVersioned => Record.Versioning == Versioning.Enabled;
+
+    internal BucketStore Store { get; }
+
+    internal BucketIndex Index { get; }
+
+    internal BlobStore Blobs { get; }
+
+    /// <summary>Gets a version, which can be a delete marker.</summary>
+    /// <param name="versionId">Null for the latest.</param>
+    public Task<ObjectRecord?> FindAsync(string key, string? versionId, CancellationToken token) =>
+        Index.RunAsync(key, VersionRules.GetNames(key, versionId), entries => entries.Find(versionId), token);
+
+    /// <summary>Gets the blobs of a version: one, or one for each part.</summary>
+    public async ValueTask<IReadOnlyList<Blob>> GetBlobsAsync(Content content, CancellationToken token) =>
+        (content.Manifest is not { } manifest ? content
+            : Store.Manifests.Find(manifest.Id) ?? Store.Manifests.Add(manifest.Id, await ReadManifestAsync(manifest, token))).Blobs;
+
+    /// <inheritdoc cref="BlobStore.ReadAsync"/>
+    public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadAsync(
+        IReadOnlyList<Blob> blobs, long offset, long length, byte[]? cipherKey, CancellationToken token) =>
+        Blobs.ReadAsync(blobs, offset, length, cipherKey, token);
+
+    public Task<BucketListing> ListAsync(ListingQuery query, CancellationToken token) => BucketListing.ReadAsync(Index, query, token);
+
+    /// <summary>Counts the objects and bytes exactly, with one read for each shard.</summary>
+    /// <param name="publish">Whether to update the total for quotas too.</param>
+    public async Task<BucketUsage> GetUsageAsync(bool publish, CancellationToken token)
+    {
+        BucketUsage total = default;
+        await foreach (IndexShard shard in Index.Map.WalkAsync(token))
+        {
+            total += ShardMap.GetUsage(shard);
+            await (publish ? Index.Map.PublishAsync(shard.Id, token) : Task.CompletedTask);
+        }
+
+        return total;
+    }
+
+    /// <summary>Writes an object.</summary>
+    /// <param name="describe">Returns its attributes after the payload has been read.</param>
+    /// <param name="check">Examines the latest version.</param>
+    public Task<ObjectRecord> PutAsync(
+        string key, Payload payload, Func<ObjectRecord> describe, Action<ObjectRecord?>? check, CancellationToken token) => StoreAsync(
+        key, payload, payload.MaxLength <= Store.Options.InlineBytes, VersionRules.GetNames(key),
+        (entries, blob) =>
+        {
+            check?.Invoke(entries.GetLatest());
+            ObjectRecord added = describe().Clone();
+            (added.Size, added.Content) = (blob.Size, new Content { Blobs = { blob } });
+            return entries.Add(added, IsVersioned, Store.NowMs, blob.Id);
+        },
+        token);
+
+    /// <summary>Changes the attributes of a version, such as its tags.</summary>
+    /// <param name="change">Gets a copy of the version, or null if there is none. It must throw for null and for a delete marker.</param>
+    public Task<ObjectRecord> ModifyAsync(string key, string? versionId, Action<ObjectRecord?> change, CancellationToken token) =>
+        Index.RunAsync(
+            key, VersionRules.GetNames(key, versionId),
+            entries =>
+            {
+                ObjectRecord? version = entries.Find(versionId)?.Clone();
+                change(version);
+                entries.Replace(version!);
+                return version!;
+            },
+            token);
+
+    /// <summary>Deletes a version. Without an ID, a bucket that has ever had versioning gets a delete marker instead.</summary>
+    /// <param name="check">Examines the version, if it exists.</param>
+    /// <returns>The new delete marker or the deleted version, or null if there was nothing to delete.</returns>
+    public Task<ObjectRecord?> DeleteAsync(
+        string key, string? versionId, string user, bool bypassGovernance, Action<ObjectRecord>? check, CancellationToken token) =>
+        CommitAsync(
+            key, GetNamesForDeletion(key, versionId), 0,
+            entries =>
+            {
+                ObjectRecord? version = entries.Find(versionId);
+                if (version is not null)
+                {
+                    check?.Invoke(version);
+                }
+
+                return Delete(entries, version, versionId is not null, user, bypassGovernance, Store.NowMs);
+            },
+            token);
+
+    /// <summary>Applies a lifecycle rule to a version if it is still due. A current object is deleted as if no ID were given.</summary>
+    /// <returns>Whether it was deleted. Versions under object lock are not.</returns>
+    public Task<bool> ExpireAsync(string key, string id, long nowMs, Func<VersionState, bool> isDue, CancellationToken token) =>
+        Index.ForCleanup.RunAsync(
+            key, GetNamesForDeletion(key, id),
+            entries =>
+            {
+                bool isLatest = entries.GetLatest()?.Id == id;
+                if (entries.Find(id) is not { } version
+                    || !isDue(new(version, isLatest, isLatest && entries.Get(Space.Noncurrent) is null)))
+                {
+                    return false;
+                }
+
+                bool isPermanent = !isLatest || version.IsDeleteMarker;
+                return (!isPermanent || !(version.LegalHold || version.IsRetained(nowMs, bypassGovernance: false)))
+                    && Delete(entries, version, isPermanent, Record.Owner, bypassGovernance: false, nowMs) is not null;
+            },
+            token);
+
+    /// <summary>Refuses to continue if the request was authorized or planned under a configuration that has since changed.</summary>
+    public async Task RevalidateAsync(CancellationToken token)
+    {
+        if (Store.Time.GetElapsedTime(_opened) > ConfigLifetime)
+        {
+            BucketRecord? current = await (await Store.Catalog.GetViewAsync()).FindBucketAsync(Record.Name, token);
+            if (current?.Id != Record.Id)
+            {
+                throw Catalog.S3Catalog.CreateNoSuchBucket(Record.Name);
+            }
+
+            if (current.Versioning != Record.Versioning || !current.Grants.Equals(Record.Grants)
+                || !current.Documents.Equals(Record.Documents))
+            {
+                throw new S3Exception(S3Error.SlowDown, "The configuration of the bucket changed during the request. Send it again.");
+            }
+        }
+    }
+
+    internal async Task<Content> ReadManifestAsync(Blob manifest, CancellationToken token)
+    {
+        using MemoryStream data = new((int)manifest.Size);
+        await foreach (ReadOnlyMemory<byte> chunk in Blobs.ReadAsync([manifest], 0, manifest.Size, null, token))
+        {
+            data.Write(chunk.Span);
+        }
+
+        return Content.Parser.ParseFrom(data.GetBuffer());
+    }
+
+    /// <summary>Commits a change that may add to the usage.</summary>
+    /// <param name="bytes">The size of the data that it adds.</param>
+    internal async Task<T> CommitAsync<T>(string key, string[] names, long bytes, Func<KeyTransaction, T> decide, CancellationToken token)
+    {
+        await RevalidateAsync(token);
+
+        // Other commits of this process may not be in the published usage yet.
+        BucketUsage own = new(1, bytes);
+        string? account = _owner?.Quota is not null ? $"user/{_owner.Name}" : Record.Quota is null ? null : Record.Id;
+        BucketUsage others = Store.Reserve(account, own);
+        try
+        {
+            BucketUsage headroom = await Store.GetHeadroomAsync(Record, _owner, token) - others;
+            return await Index.RunAsync(
+                key, names,
+                entries =>
+                {
+                    bool wasLive = entries.Get(Space.Current) is not null;
+                    T result = decide(entries);
+
+                    // The parts of an upload have already been counted, and an object can always be hidden by a delete marker.
+                    CheckQuota(
+                        headroom, wasLive && result is ObjectRecord { IsDeleteMarker: true } ? 0 : entries.Delta.Objects,
+                        result is ObjectRecord { UploadId.Length: > 0 } ? 0 : entries.Delta.Bytes);
+                    return result;
+                },
+                token);
+        }
+        finally
+        {
+            Store.Reserve(account, default(BucketUsage) - own);
+        }
+    }
+
+    /// <summary>
+    /// Writes a blob, and commits a change that refers to it. The blob is recorded as pending garbage before its first piece is written,
+    /// and the commit removes that entry. So at any moment either the index or the garbage collector owns it, and never both.
+    /// </summary>
+    internal async Task<T> StoreAsync<T>(
+        string key, Payload payload, bool isInline, string[] names, Func<KeyTransaction, Blob, T> decide, CancellationToken token)
+    {
+        Blob blob = new() { Id = Store.Options.NewId(), Size = payload.MaxLength, IsEncrypted = payload.CipherKey is not null };
+        if (isInline)
+        {
+            blob.Inline = ByteString.Empty;
+            await Blobs.WriteAsync(blob, payload.Stream, payload.CipherKey, token);
+            return await CommitAsync(key, names, blob.Size, entries => decide(entries, blob), token);
+        }
+
+        string[] pending = [IndexNames.Format(Space.Garbage, key, blob.Id)];
+        await Index.RunAsync(key, pending, entries => SetGarbage(entries, blob, isPending: true), token);
+        bool isCommitting = false;
+        try
+        {
+            await Blobs.WriteAsync(blob, payload.Stream, payload.CipherKey, token);
+            isCommitting = true;
+            return await CommitAsync(
+                key, [.. names, .. pending], blob.Size,
+                entries =>
+                {
+                    if (entries.Get(Space.Garbage, blob.Id)?.Garbage is not { IsPending: true })
+                    {
+                        throw new S3Exception(S3Error.RequestTimeout, "The upload took so long that its data was discarded.");
+                    }
+
+                    entries.Set(Space.Garbage, blob.Id, null);
+                    return decide(entries, blob);
+                },
+                token);
+        }
+        catch (Exception e) when (!isCommitting || e is S3Exception)
+        {
+            // After a timeout, a piece may still arrive. The garbage collector's delay covers that.
+            bool isQuiet = e is not (CairnException { MayBeApplied: true } or OperationCanceledException);
+            await Index.DeferOnFailureAsync("remove the data of a failed upload", async none =>
+            {
+                await (isQuiet ? Blobs.RemoveAsync(blob, none) : Task.CompletedTask);
+                await Index.ForCleanup.RunAsync(
+                    key, pending, entries => SetGarbage(entries, isQuiet ? null : blob, isPending: false), none);
+            });
+            throw;
+        }
+
+        bool SetGarbage(KeyTransaction entries, Blob? data, bool isPending)
+        {
+            GarbageRecord? garbage =
+                data is null ? null : new() { Content = new() { Blobs = { data } }, SinceMs = Store.NowMs, IsPending = isPending };
+            entries.Set(Space.Garbage, blob.Id, garbage is null ? null : new() { Garbage = garbage });
+            return true;
+        }
+    }
+
+    /// <summary>Refuses an upload before its data is received if it cannot fit.</summary>
+    public async Task CheckQuotaAsync(string key, long length, CancellationToken token)
+    {
+        BucketUsage headroom = await Store.GetHeadroomAsync(Record, _owner, token);
+        CheckQuota(headroom, 0, length <= headroom.Bytes ? 0 : length - ((await FindAsync(key, VersionRules.NullId, token))?.Size ?? 0));
+    }
+
+    private static void CheckQuota(BucketUsage headroom, long objects, long bytes)
+    {
+        if (objects > Math.Max(headroom.Objects, 0) || bytes > Math.Max(headroom.Bytes, 0))
+        {
+            throw new S3Exception(S3Error.QuotaExceeded, "The quota of the bucket or of its owner would be exceeded.");
+        }
+    }
+
+    private static string[] GetNamesForDeletion(string key, string? versionId) =>
+        [.. VersionRules.GetNames(key, versionId), IndexNames.Format(Space.Noncurrent, key)];
+
+    private ObjectRecord? Delete(
+        KeyTransaction entries, ObjectRecord? version, bool isPermanent, string user, bool bypassGovernance, long nowMs)
+    {
+        // A version that is not null shows that versioning has been enabled since this request began.
+        if (!isPermanent && (Record.Versioning != Versioning.Unversioned || version is { IsNull: false }))
+        {
+            ObjectRecord marker = new() { IsDeleteMarker = true, Owner = user };
+            return entries.Add(marker, Record.Versioning != Versioning.Suspended, nowMs, Store.Options.NewId());
+        }
+
+        if (version is not null)
+        {
+            entries.Remove(version, nowMs, bypassGovernance);
+        }
+
+        return version;
+    }
+}

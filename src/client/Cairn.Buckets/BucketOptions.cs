@@ -1,0 +1,33 @@
+using System.Security.Cryptography;
+
+namespace Cairn.Buckets;
+
+/// <summary>The limits of a <see cref="BucketStore"/>. The simulator lowers them, so that small histories reach every case.</summary>
+public sealed record BucketOptions
+{
+    /// <summary>Returns 32 random hexadecimal digits.</summary>
+    public Func<string> NewId { get; init; } = static () => RandomNumberGenerator.GetHexString(32, lowercase: true);
+
+    /// <summary>Receives the failures of work that no request depends on. Maintenance repeats such work.</summary>
+    public Action<string, Exception> OnDeferred { get; init; } = static (_, _) => { };
+
+    /// <summary>The time for which deleted data remains for the downloads that are in progress.</summary>
+    public TimeSpan GarbageDelay { get; init; } = TimeSpan.FromHours(1);
+
+    /// <summary>The time after which the writer of uncommitted data is presumed dead. If it is not, its commit fails.</summary>
+    public TimeSpan PendingTimeout { get; init; } = TimeSpan.FromDays(1);
+
+    /// <summary>The weight at which a shard splits. Half of it is copied while writers wait: about 4,000 entries.</summary>
+    public int ShardWeight { get; init; } = 4 << 20;
+
+    /// <summary>Objects of up to this size are stored in the index, which saves two writes and the padding of erasure coding.</summary>
+    public int InlineBytes { get; init; } = 4 << 10;
+
+    /// <summary>An index entry lists up to this many parts. More are listed in a manifest.</summary>
+    public int InlineParts { get; init; } = 32;
+
+    public int PieceBytes { get; init; } = 4 << 20;
+
+    /// <summary>The number of 1 MiB buffers that all transfers share. A transfer that gets none continues with 64 KiB.</summary>
+    public int LargeBuffers { get; init; } = 96;
+}

@@ -1,0 +1,222 @@
+using Cairn.Buckets.Catalog;
+using Cairn.Buckets.Data;
+using Cairn.Buckets.Index;
+
+namespace Cairn.Buckets;
+
+/// <summary>The users and buckets of a cluster. It is thread-safe, and any number of processes can use them at once.</summary>
+/// <param name="pool">A replicated pool for the catalog and the indexes.</param>
+public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOptions options)
+{
+    /// <summary>The name of the pool for the catalog and the indexes, and of the namespace for data in any pool.</summary>
+    public const string Name = "s3";
+
+    /// <summary>The time for which the usage of a user's other buckets is cached.</summary>
+    private static readonly TimeSpan UsageLifetime = TimeSpan.FromSeconds(10);
+
+    private readonly BoundedCache<ShardMap> _maps = new(1024);
+    private readonly BoundedCache<Tuple<long, Dictionary<string, BucketUsage>>> _userUsage = new(256);
+    private readonly BufferBudget _buffers = new(options.LargeBuffers);
+    private readonly Dictionary<string, BucketUsage> _committing = [];
+
+    public S3Catalog Catalog { get; } = new(pool);
+
+    public UserDirectory Users => new(Catalog);
+
+    public long NowMs => client.Time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    internal BucketOptions Options => options;
+
+    internal PoolContext Pool => pool;
+
+    internal TimeProvider Time => client.Time;
+
+    /// <summary>A manifest has up to 1 MB, and is needed for each range that a client reads.</summary>
+    internal BoundedCache<Content> Manifests { get; } = new(16);
+
+    /// <exception cref="CairnException">S3 has not been set up.</exception>
+    public static async Task<BucketStore> OpenAsync(CairnClient client, BucketOptions options, CancellationToken token)
+    {
+        try
+        {
+            BucketStore store = new(client, await client.OpenPoolAsync(Name, token), options);
+            if (await store.Catalog.ReadAsync(S3Catalog.Settings, token) is not null)
+            {
+                return store;
+            }
+        }
+        catch (CairnException e) when (e is PoolNotFoundException or ObjectNotFoundException)
+        {
+            // Reported below.
+        }
+
+        throw new CairnException(CairnStatus.NotFound, "S3 has not been set up; run 'cairn s3 setup'");
+    }
+
+    /// <summary>Opens a bucket for one request.</summary>
+    /// <param name="owner">The bucket's owner, if its quota applies.</param>
+    public Bucket Open(BucketRecord record, UserRecord? owner = null) => new(
+        this, record, owner,
+        new BucketIndex(
+            GetMap(record), client.Time, token => Catalog.UpdateBucketAsync(record, static b => b.Removal = "", token),
+            publishesUsage: (record.Quota ?? owner?.Quota) is not null),
+        new BlobStore(client.OpenPool(record.DataPool).WithNamespace(Name), record, _buffers));
+
+    /// <param name="template">The name, the owner and the configuration.</param>
+    public async Task<BucketRecord> CreateAsync(BucketRecord template, CancellationToken token)
+    {
+        BucketRecord bucket = template.Clone();
+        (bucket.Id, bucket.CreatedMs, bucket.PieceBytes) = (options.NewId(), NowMs, options.PieceBytes);
+
+        // The index is recorded as an orphan first, so that it is removed if this process dies.
+        await Catalog.UpdateAsync(
+            async transaction =>
+            {
+                bucket.DataPool = (await transaction.GetAsync<SettingsRecord>(S3Catalog.Settings))!.DataPool;
+                transaction.Set(S3Catalog.Orphans + bucket.Id, new OrphanRecord { Bucket = bucket, IsPending = true });
+                return await CheckCreationAsync(transaction, bucket);
+            },
+            token);
+        await GetMap(bucket).Editor.CreateRootAsync(token);
+        try
+        {
+            return await Catalog.UpdateAsync(
+                async transaction =>
+                {
+                    UserRecord owner = await CheckCreationAsync(transaction, bucket);
+                    if (await transaction.GetAsync<OrphanRecord>(S3Catalog.Orphans + bucket.Id) is not { IsPending: true })
+                    {
+                        throw new S3Exception(S3Error.RequestTimeout, "The creation of the bucket took too long.");
+                    }
+
+                    Link(transaction, bucket, owner, exists: true);
+                    return bucket;
+                },
+                token);
+        }
+        catch (S3Exception)
+        {
+            // Maintenance may have removed the orphan record before the index existed.
+            await GetMap(bucket).TryAsync("", new ObjectOperation().Remove(), token);
+            throw;
+        }
+    }
+
+    /// <summary>Removes a bucket that has no objects. Maintenance removes its open uploads, its garbage and its index.</summary>
+    /// <remarks>
+    /// The shards are sealed one by one. A writer that meets a seal cancels the attempt, so no acknowledged write is lost.
+    /// </remarks>
+    public async Task RemoveAsync(BucketRecord bucket, CancellationToken token)
+    {
+        ShardMap map = GetMap(bucket);
+        for (bool isRemoved = false; !isRemoved;)
+        {
+            string id = options.NewId();
+            id = (await Catalog.UpdateBucketAsync(bucket, b => b.Removal = b.Removal.Length > 0 ? b.Removal : id, token)).Removal;
+            if (!await map.Editor.TrySealAsync(token))
+            {
+                throw new S3Exception(S3Error.BucketNotEmpty, $"The bucket '{bucket.Name}' is not empty.");
+            }
+
+            isRemoved = await Catalog.UpdateAsync(
+                async transaction =>
+                {
+                    BucketRecord current = await transaction.GetBucketAsync(bucket);
+                    if (current.Removal == id)
+                    {
+                        Link(transaction, current, await transaction.GetUserAsync(current.Owner), exists: false);
+                    }
+
+                    return current.Removal == id;
+                },
+                token);
+        }
+    }
+
+    /// <summary>Adds to the usage that this process is committing under a quota, and returns the previous sum.</summary>
+    internal BucketUsage Reserve(string? account, BucketUsage change)
+    {
+        if (account is null)
+        {
+            return default;
+        }
+
+        lock (_committing)
+        {
+            _committing.Remove(account, out BucketUsage before);
+            _ = before + change == default || _committing.TryAdd(account, before + change);
+            return before;
+        }
+    }
+
+    /// <summary>Returns what can still be added to a bucket under its own quota and its owner's.</summary>
+    internal async Task<BucketUsage> GetHeadroomAsync(BucketRecord bucket, UserRecord? owner, CancellationToken token)
+    {
+        BucketUsage own = (bucket.Quota ?? owner?.Quota) is null ? default : await GetMap(bucket).GetTotalAsync(token), all = own;
+        if (owner?.Quota is not null)
+        {
+            Dictionary<string, BucketUsage> buckets = await GetUserUsageAsync(owner.Name, token);
+            lock (buckets)
+            {
+                buckets[bucket.Id] = own;
+                all = buckets.Values.Aggregate(static (a, b) => a + b);
+            }
+        }
+
+        (BucketUsage a, BucketUsage b) = (GetLimit(bucket.Quota) - own, GetLimit(owner?.Quota) - all);
+        return new(Math.Min(a.Objects, b.Objects), Math.Min(a.Bytes, b.Bytes));
+
+        static BucketUsage GetLimit(QuotaRecord? quota) => new(
+            quota is { HasMaxObjects: true } ? quota.MaxObjects : long.MaxValue,
+            quota is { HasMaxBytes: true } ? quota.MaxBytes : long.MaxValue);
+    }
+
+    private static async Task<UserRecord> CheckCreationAsync(CatalogTransaction transaction, BucketRecord bucket)
+    {
+        UserRecord owner = await transaction.GetUserAsync(bucket.Owner);
+        return await transaction.GetAsync<BucketRecord>(S3Catalog.Buckets + bucket.Name) is { } existing
+            ? throw new S3Exception(
+                existing.Owner == bucket.Owner ? S3Error.BucketAlreadyOwnedByYou : S3Error.BucketAlreadyExists,
+                $"The bucket '{bucket.Name}' already exists.")
+            : owner.Buckets < owner.MaxBuckets ? owner
+            : throw new S3Exception(S3Error.TooManyBuckets, $"The user '{owner.Name}' can own {owner.MaxBuckets} buckets.");
+    }
+
+    private static void Link(CatalogTransaction transaction, BucketRecord bucket, UserRecord owner, bool exists)
+    {
+        owner.Buckets += exists ? 1 : -1;
+        transaction.Set(S3Catalog.Users + owner.Name, owner);
+        transaction.Set(S3Catalog.Buckets + bucket.Name, exists ? bucket : null);
+        transaction.Set(S3Catalog.Orphans + bucket.Id, exists ? null : new OrphanRecord { Bucket = bucket });
+        transaction.Set(
+            $"{S3Catalog.Owned}{owner.Name}/{bucket.Name}",
+            exists ? new ReferenceRecord { Name = bucket.Name, CreatedMs = bucket.CreatedMs } : null);
+    }
+
+    private ShardMap GetMap(BucketRecord bucket) => _maps.Find(bucket.Id) ?? _maps.Add(bucket.Id, new ShardMap(pool, bucket.Id, options));
+
+    private async Task<Dictionary<string, BucketUsage>> GetUserUsageAsync(string user, CancellationToken token)
+    {
+        if (_userUsage.Find(user) is { } cached && client.Time.GetElapsedTime(cached.Item1) < UsageLifetime)
+        {
+            return cached.Item2;
+        }
+
+        S3CatalogView view = await Catalog.GetViewAsync();
+        Dictionary<string, BucketUsage> usage = [];
+        await foreach (ReferenceRecord owned in Catalog.ListOwnedAsync(user, "", token))
+        {
+            try
+            {
+                BucketRecord bucket = await view.FindBucketAsync(owned.Name, token) ?? throw S3Catalog.CreateNoSuchBucket(owned.Name);
+                usage[bucket.Id] = await GetMap(bucket).GetTotalAsync(token);
+            }
+            catch (S3Exception e) when (e.Error == S3Error.NoSuchBucket)
+            {
+                // It has just been removed.
+            }
+        }
+
+        return _userUsage.Add(user, Tuple.Create(client.Time.GetTimestamp(), usage)).Item2;
+    }
+}

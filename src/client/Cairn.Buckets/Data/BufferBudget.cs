@@ -1,0 +1,40 @@
+using System.Collections.Concurrent;
+
+namespace Cairn.Buckets.Data;
+
+/// <summary>
+/// The large buffers that all transfers share. Nobody waits for one: a transfer that gets none uses a single small buffer, so slow clients
+/// can slow others down but never block them.
+/// </summary>
+internal sealed class BufferBudget(int buffers)
+{
+    public const int SmallBytes = SegmentCipher.StoredBytes;
+    public const int LargeBytes = 1 << 20;
+
+    private readonly ConcurrentStack<byte[]> _free = new();
+    private int _available = buffers;
+
+    /// <summary>Reserves the memory of a large buffer, for a read that brings its own.</summary>
+    public bool TryReserve()
+    {
+        if (Interlocked.Decrement(ref _available) >= 0)
+        {
+            return true;
+        }
+
+        Release();
+        return false;
+    }
+
+    public void Release() => Interlocked.Increment(ref _available);
+
+    public byte[]? TryRent() => !TryReserve() ? null
+        : _free.TryPop(out byte[]? buffer) ? buffer
+        : GC.AllocateUninitializedArray<byte>(LargeBytes, pinned: true);
+
+    public void Return(byte[] buffer)
+    {
+        _free.Push(buffer);
+        Release();
+    }
+}

@@ -1,0 +1,45 @@
+namespace Cairn.Buckets.Index;
+
+/// <summary>The kinds of entries. Each has its own range of omap keys, so that a listing never reads the others.</summary>
+internal enum Space
+{
+    /// <summary>The latest version of a key, unless that is a delete marker.</summary>
+    Current = 'c',
+
+    /// <summary>The latest version of a key, if that is a delete marker.</summary>
+    Marker = 'm',
+
+    Noncurrent = 'v',
+    Upload = 'u',
+    Part = 'p',
+    Garbage = 'g',
+}
+
+/// <summary>The omap keys of a shard: a space, an object key, a NUL and a suffix. Without the space, that is a position.</summary>
+internal static class IndexNames
+{
+    /// <summary>The greatest code point.</summary>
+    public const string Last = "\U0010FFFF";
+
+    public static readonly Space[] AllSpaces = Enum.GetValues<Space>();
+
+    public static string Format(Space space, string key, string suffix = "") => $"{(char)space}{key}\0{suffix}";
+
+    public static string GetKey(string position) => position.IndexOf('\0', StringComparison.Ordinal) is >= 0 and var end
+        ? position[..end]
+        : position;
+
+    /// <summary>Returns a position after all entries of a key, and before those of any later key.</summary>
+    public static string After(string key) => $"{key}\0{Last}";
+
+    /// <summary>Compares in the order of UTF-8 bytes, as S3 and omap do. In UTF-16, surrogates sort before U+E000.</summary>
+    public static int Compare(string a, string b)
+    {
+        int i = a.AsSpan().CommonPrefixLength(b);
+        return i == a.Length || i == b.Length ? a.Length - b.Length : GetRank(a[i]) - GetRank(b[i]);
+
+        static int GetRank(char c) => char.IsSurrogate(c) ? c + 0x10000 : c;
+    }
+
+    public static string Max(string a, string b) => Compare(a, b) >= 0 ? a : b;
+}

@@ -1,0 +1,29 @@
+namespace Cairn.Buckets.Index;
+
+/// <summary>One object of a bucket's index, as of one read.</summary>
+/// <param name="Id">Empty for the first shard, which is also the root.</param>
+/// <param name="Steps">The results of the caller's steps in that read.</param>
+internal sealed record IndexShard(string Id, ReadOnlyMemory<byte> RawHeader, ObjectVersion Version, IReadOnlyList<StepOutput> Steps)
+{
+    public const string HeaderName = "shard";
+
+    public ShardHeader Header { get; } = ShardHeader.Parser.ParseFrom(RawHeader.Span);
+
+    public bool IsLast => Header.High.Length == 0;
+
+    public bool EndsAfter(string key) => IsLast || IndexNames.Compare(key, Header.High) < 0;
+
+    public bool IsFrozen(string key) => Header.State == ShardState.Splitting && IndexNames.Compare(key, Header.Boundary) >= 0;
+
+    /// <summary>Starts an operation that fails if the header has changed.</summary>
+    public ObjectOperation Guard() => new ObjectOperation().CompareXattr(HeaderName, ValueComparison.Equal, RawHeader);
+
+    /// <summary>Starts an operation that changes the header, and fails if someone else has.</summary>
+    public ObjectOperation Change(Action<ShardHeader> change)
+    {
+        ShardHeader next = Header.Clone();
+        next.Generation++;
+        change(next);
+        return Guard().SetXattr(HeaderName, next.ToByteArray());
+    }
+}

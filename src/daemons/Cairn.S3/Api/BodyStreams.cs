@@ -1,0 +1,95 @@
+using System.Buffers;
+using System.IO.Pipelines;
+
+namespace Cairn.S3.Api;
+
+/// <summary>A stream that can only be read asynchronously, once.</summary>
+internal abstract class ForwardStream : Stream
+{
+    public override bool CanRead => true;
+
+    public override bool CanSeek => false;
+
+    public override bool CanWrite => false;
+
+    public override long Length => throw new NotSupportedException();
+
+    public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
+
+    public abstract override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default);
+
+    public override void Flush()
+    {
+    }
+
+    public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
+
+    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
+
+    public override void SetLength(long value) => throw new NotSupportedException();
+
+    public override void Write(byte[] buffer, int offset, int count) => throw new NotSupportedException();
+}
+
+/// <summary>The decoded body of a request. It ends only after it has been verified.</summary>
+internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) : ForwardStream
+{
+    public PayloadVerifier Verifier => verifier;
+
+    public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        int written = 0;
+        while (written == 0 && verifier.Md5 is null)
+        {
+            ReadResult read = await source.ReadAsync(cancellationToken);
+            ReadOnlySequence<byte> input = read.Buffer;
+            try
+            {
+                while (!input.IsEmpty && written < buffer.Length)
+                {
+                    (int consumed, int decoded) = verifier.Decode(new SequenceReader<byte>(input).UnreadSpan, buffer.Span[written..]);
+                    input = input.Slice(consumed);
+                    written += decoded;
+                }
+            }
+            finally
+            {
+                source.AdvanceTo(input.Start);
+            }
+
+            if (read.IsCompleted && input.IsEmpty)
+            {
+                verifier.Finish();
+            }
+        }
+
+        return written;
+    }
+
+    protected override void Dispose(bool disposing)
+    {
+        verifier.Dispose();
+        base.Dispose(disposing);
+    }
+}
+
+/// <summary>The data of a stored object, as the source of a copy.</summary>
+internal sealed class CopyStream(IAsyncEnumerator<ReadOnlyMemory<byte>> chunks, S3Checksum md5, S3Checksum checksum) : ForwardStream
+{
+    private ReadOnlyMemory<byte> _chunk;
+
+    public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        if (_chunk.IsEmpty && await chunks.MoveNextAsync())
+        {
+            _chunk = chunks.Current;
+            md5.Append(_chunk.Span);
+            checksum.Append(_chunk.Span);
+        }
+
+        int length = Math.Min(_chunk.Length, buffer.Length);
+        _chunk[..length].CopyTo(buffer);
+        _chunk = _chunk[length..];
+        return length;
+    }
+}

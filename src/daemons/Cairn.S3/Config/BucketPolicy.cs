@@ -1,0 +1,113 @@
+using System.Text.Json;
+
+namespace Cairn.S3.Config;
+
+/// <summary>What a policy decides about.</summary>
+/// <param name="User">Null if the request is anonymous.</param>
+/// <param name="Resource">The bucket, or BUCKET/KEY.</param>
+/// <param name="GetValues">Returns the values of a condition key.</param>
+internal sealed record PolicyRequest(string? User, string Action, string Resource, Func<string, string[]> GetValues);
+
+/// <summary>A bucket policy. Anything that would not be enforced is refused when it is parsed.</summary>
+/// <remarks>Source: IAM User Guide, "IAM JSON policy reference".</remarks>
+internal sealed class BucketPolicy
+{
+    private const int MaxLength = 20 << 10;
+    private const string ResourcePrefix = "arn:aws:s3:::";
+
+    private readonly Statement[] _statements;
+
+    public BucketPolicy(string json)
+    {
+        Require(json.Length <= MaxLength, MalformedPolicy, "A policy can have 20 KiB.");
+        Require(
+            !PolicyCondition.Expand(json, "").Contains("${", StringComparison.Ordinal), MalformedPolicy,
+            "Only the policy variables ${aws:username} and ${aws:userid} are supported.");
+        try
+        {
+            using JsonDocument document = JsonDocument.Parse(json, new JsonDocumentOptions { AllowDuplicateProperties = false });
+            JsonElement root = Allow(document.RootElement, "Version", "Id", "Statement");
+            _statements = [.. GetItems(root.GetProperty("Statement")).Select(ParseStatement)];
+        }
+        catch (Exception e) when (e is JsonException or KeyNotFoundException or InvalidOperationException)
+        {
+            throw new S3Exception(
+                MalformedPolicy, "A policy must be JSON with statements that have an effect, a principal, an action and a resource.");
+        }
+    }
+
+    /// <summary>Whether it allows something to anyone.</summary>
+    public bool IsPublic =>
+        _statements.Any(static s => s.IsAllow && s.Principals.Patterns.Contains("*") && !s.Conditions.Any(static c => c.IsRestrictive));
+
+    /// <returns>False for an explicit denial, and null if no statement applies.</returns>
+    public bool? Evaluate(PolicyRequest request)
+    {
+        Statement[] applying = Array.FindAll(_statements, s =>
+            s.Principals.Matches(name => name == "*" || name == request.User)
+            && s.Actions.Matches(pattern => IsLike($"s3:{request.Action}", pattern, ignoreCase: true))
+            && s.Resources.Matches(pattern => IsLike(ResourcePrefix + request.Resource, PolicyCondition.Expand(pattern, request.User)))
+            && s.Conditions.All(condition => condition.Holds(request)));
+        return applying.Length == 0 ? null : applying.All(static s => s.IsAllow);
+    }
+
+    private static JsonElement Allow(JsonElement element, params string[] names) =>
+        element.EnumerateObject().Select(static p => p.Name).Except(names).FirstOrDefault() is { } unknown
+            ? throw new S3Exception(MalformedPolicy, $"The element {unknown} is not supported.")
+            : element;
+
+    private static JsonElement[] GetItems(JsonElement element) =>
+        element.ValueKind == JsonValueKind.Array ? [.. element.EnumerateArray()] : [element];
+
+    private static string[] GetTexts(JsonElement element) => [.. GetItems(element).Select(static item => item.ToString())];
+
+    private static Statement ParseStatement(JsonElement json)
+    {
+        Allow(json, "Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource", "Condition");
+        string? effect = json.GetProperty("Effect").GetString();
+        Statement statement = new(
+            effect == "Allow",
+            ParseSelector(
+                json, "Principal", static e =>
+                    GetTexts(e.ValueKind == JsonValueKind.Object ? Allow(e, "AWS").GetProperty("AWS") : e).Select(ParsePrincipal)),
+            ParseSelector(json, "Action", GetTexts),
+            ParseSelector(json, "Resource", GetTexts),
+            json.TryGetProperty("Condition", out JsonElement conditions)
+                ? [.. conditions.EnumerateObject().SelectMany(
+                    static c => c.Value.EnumerateObject().Select(key => new PolicyCondition(c.Name, key.Name, GetTexts(key.Value))))]
+                : []);
+        Require(effect is "Allow" or "Deny", MalformedPolicy, "The effect must be Allow or Deny.");
+        Require(!statement.IsAllow || !statement.Principals.IsNegated, MalformedPolicy, "NotPrincipal cannot be used with Allow.");
+        Require(
+            statement.Actions.Patterns.All(static a => a == "*" || a.StartsWith("s3:", StringComparison.OrdinalIgnoreCase)),
+            MalformedPolicy,
+            "An action must start with s3:.");
+        Require(statement.Resources.Patterns.All(static r => r == "*" || r.HasPrefix(ResourcePrefix)), MalformedPolicy,
+            $"A resource must start with {ResourcePrefix}.");
+        return statement;
+    }
+
+    private static Selector ParseSelector(JsonElement statement, string name, Func<JsonElement, IEnumerable<string>> parse)
+    {
+        bool isNegated = statement.TryGetProperty($"Not{name}", out JsonElement negated);
+        Require(!isNegated || !statement.TryGetProperty(name, out _), MalformedPolicy,
+            $"A statement cannot have both {name} and Not{name}.");
+        return new([.. parse(isNegated ? negated : statement.GetProperty(name))], isNegated);
+    }
+
+    private static string ParsePrincipal(string text) => text.Split(':') switch
+    {
+        [var name] when name == "*" || !name.Contains('*', StringComparison.Ordinal) => name,
+        ["arn", "aws", "iam", "", var account, "root"] when account != "*" => account,
+        ["arn", "aws", "iam", "", "", var user] when user.HasPrefix("user/") && !user.Contains('*', StringComparison.Ordinal) =>
+            user["user/".Length..],
+        _ => throw new S3Exception(MalformedPolicy, "A principal must be * or arn:aws:iam:::user/NAME."),
+    };
+
+    private sealed record Selector(string[] Patterns, bool IsNegated)
+    {
+        public bool Matches(Func<string, bool> isMatch) => Patterns.Any(isMatch) != IsNegated;
+    }
+
+    private sealed record Statement(bool IsAllow, Selector Principals, Selector Actions, Selector Resources, PolicyCondition[] Conditions);
+}

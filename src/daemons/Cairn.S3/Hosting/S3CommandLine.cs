@@ -1,0 +1,220 @@
+using System.CommandLine;
+using System.Net;
+using System.Net.Security;
+using System.Text;
+using Cairn.Admin;
+using Cairn.Client;
+using Cairn.Configuration;
+using Cairn.Daemons;
+using Cairn.Daemons.Metrics;
+using Cairn.Metrics;
+using Cairn.Security;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.HttpOverrides;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.AspNetCore.Server.Kestrel.Https;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.S3.Hosting;
+
+/// <summary>The command line of <c>cairn-s3</c>.</summary>
+internal static class S3CommandLine
+{
+    private static readonly Option<string> Conf =
+        new("--conf") { Description = "Configuration file.", DefaultValueFactory = static _ => "/etc/cairn/cairn.conf" };
+    private static readonly Option<string> Id =
+        new("--id") { Description = "Authenticate as client.ID.", DefaultValueFactory = static _ => "s3" };
+    private static readonly Option<string> Tls =
+        new("--tls-dir") { Description = "Directory with the certificate of client.ID, if not the configured one." };
+    private static readonly Option<IPEndPoint[]> Http =
+        CreateList("--http", "ADDRESS:PORT", "Serve HTTP there. Default: 127.0.0.1:7480.", ParseEndpoint);
+    private static readonly Option<IPEndPoint[]> Https = CreateList("--https", "ADDRESS:PORT", "Serve HTTPS there.", ParseEndpoint);
+    private static readonly Option<string> Certificate =
+        new("--cert") { Description = "PEM file with the certificate and its chain. Changes apply without a restart." };
+    private static readonly Option<string> Key =
+        new("--key") { Description = "PEM file with the certificate's key, unless it is in the same file." };
+    private static readonly Option<string[]> Domains =
+        CreateList("--domain", "NAME", "Treat BUCKET.NAME as a bucket.", static text => text.ToLowerInvariant());
+
+    private static readonly Option<System.Net.IPNetwork[]> Proxies =
+        CreateList(
+            "--trusted-proxy", "CIDR", "Believe X-Forwarded-For and X-Forwarded-Proto from this network.", System.Net.IPNetwork.Parse);
+
+    private static readonly Option<IPEndPoint[]> Metrics =
+        CreateList("--metrics", "ADDRESS:PORT", "Serve Prometheus metrics there.", ParseEndpoint);
+    private static readonly Option<bool> Quiet = new("--no-access-log") { Description = "Do not log each request." };
+    private static readonly Option<int> Connections =
+        new("--max-connections") { Description = "Limit on connections. Each can take 400 KiB.", DefaultValueFactory = static _ => 2048 };
+    private static readonly Option<TimeSpan> GarbageDelay =
+        CreateDuration("--gc-delay", "Time for which deleted data remains for downloads in progress.", "1h");
+    private static readonly Option<TimeSpan> Day =
+        CreateDuration("--test-day", "Length of a day for lifecycle rules and abandoned data.", "1d", isHidden: true);
+
+    public static RootCommand Build()
+    {
+        RootCommand root = new("Serve the cluster's buckets through the S3 API.")
+        {
+            Conf, Id, Tls, Http, Https, Certificate, Key, Domains, Proxies, Metrics, Quiet, Connections, GarbageDelay, Day,
+        };
+        root.HelpName = "cairn-s3";
+        root.Validators.Add(static result =>
+        {
+            if (result.GetResult(Https) is null != result.GetResult(Certificate) is null)
+            {
+                result.AddError("--https and --cert must be used together.");
+            }
+        });
+        root.SetAction(static async (parsed, stopping) =>
+        {
+            using ILoggerFactory logging = LoggerFactory.Create(static builder => DaemonHost.AddLogging(builder, TimeProvider.System));
+            try
+            {
+                await RunAsync(parsed, logging.CreateLogger("Cairn.S3"), TimeProvider.System, stopping);
+                return 0;
+            }
+            catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+            {
+                return 0;
+            }
+            catch (Exception e) when (e is IOException or ConfigException or IdentityException or UnauthorizedAccessException
+                or System.Net.Sockets.SocketException)
+            {
+                await parsed.InvocationConfiguration.Error.WriteLineAsync(AdminException.From(e).Reason.Format($"cairn-s3: {e.Message}"));
+                return 1;
+            }
+        });
+        return root;
+    }
+
+    private static async Task RunAsync(ParseResult parsed, ILogger logger, TimeProvider time, CancellationToken stopping)
+    {
+        // Without a timeout, requests would pile up during an outage. Clients retry a 503.
+        CairnClientOptions cluster = CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), $"client.{parsed.GetValue(Id)}") with
+        {
+            OperationTimeout = TimeSpan.FromSeconds(30), TlsDirectory = parsed.GetValue(Tls),
+        };
+        S3Metrics metrics = new();
+        BucketOptions options = new()
+        {
+            GarbageDelay = parsed.GetValue(GarbageDelay), PendingTimeout = parsed.GetValue(Day),
+            OnDeferred = (what, e) =>
+            {
+                metrics.CountDeferred();
+                logger.Deferred(what, e.Message);
+            },
+        };
+        await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
+        await using CairnAdmin admin = new(cluster);
+        BucketStore store = await BucketStore.OpenAsync(client, options, stopping);
+        using MasterKeys keys = new(admin.Secrets, store.Catalog);
+        using S3Gateway gateway = new(store, keys, metrics, parsed.GetValue(Domains) ?? [], !parsed.GetValue(Quiet), time, logger);
+        await using WebApplication server = CreateServer(parsed, logger, time);
+        server.Run(gateway.ServeAsync);
+        await server.StartAsync(stopping);
+        server.Urls.ToList().ForEach(logger.Listening);
+        await Task.WhenAll(
+        [
+            server.WaitForShutdownAsync(stopping),
+            new S3MaintenanceLoop(store, options, (long)parsed.GetValue(Day).TotalMilliseconds, time, logger).RunAsync(stopping),
+            .. (parsed.GetValue(Metrics) ?? []).Select(address => ServeMetricsAsync(address, metrics, time, logger, stopping)),
+        ]);
+    }
+
+    private static WebApplication CreateServer(ParseResult parsed, ILogger logger, TimeProvider time)
+    {
+        ServerCertificate? certificate = parsed.GetValue(Certificate) is { } path ? new(path, parsed.GetValue(Key) ?? path, logger) : null;
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
+        DaemonHost.AddLogging(builder.Logging, time);
+        builder.Services.AddSystemdNotifications();
+        builder.Services.Configure<HostOptions>(static host => host.ShutdownTimeout = TimeSpan.FromSeconds(8));
+        builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().UseSockets(static sockets => sockets.MaxReadBufferSize = 128 << 10);
+        builder.WebHost.ConfigureKestrel(kestrel =>
+        {
+            kestrel.AddServerHeader = false;
+            kestrel.RequestHeaderEncodingSelector = kestrel.ResponseHeaderEncodingSelector = static _ => Encoding.Latin1;
+            (kestrel.Limits.MaxRequestBodySize, kestrel.Limits.MaxConcurrentConnections) =
+                (null, Math.Max(1, parsed.GetValue(Connections)));
+            (kestrel.Limits.MaxRequestLineSize, kestrel.Limits.RequestHeadersTimeout) = (16 << 10, TimeSpan.FromSeconds(10));
+            kestrel.Limits.MinRequestBodyDataRate = kestrel.Limits.MinResponseDataRate = new(1024, TimeSpan.FromSeconds(20));
+            kestrel.ConfigureEndpointDefaults(static listen => listen.Protocols = HttpProtocols.Http1);
+            Array.ForEach(
+                parsed.GetValue(Http) is [_, ..] given ? given : certificate is null ? [new(IPAddress.Loopback, 7480)] : [],
+                kestrel.Listen);
+            Array.ForEach(
+                parsed.GetValue(Https) ?? [], address => kestrel.Listen(address, listen => listen.UseHttps(new TlsHandshakeCallbackOptions
+            {
+                OnConnection = _ =>
+                    ValueTask.FromResult(new SslServerAuthenticationOptions { ServerCertificateContext = certificate!.Get() }),
+            })));
+        });
+        WebApplication server = builder.Build();
+        if (parsed.GetValue(Proxies) is [_, ..] proxies)
+        {
+            ForwardedHeadersOptions forwarded =
+                new() { ForwardedHeaders = ForwardedHeaders.XForwardedFor | ForwardedHeaders.XForwardedProto };
+            forwarded.KnownProxies.Clear();
+            forwarded.KnownIPNetworks.Clear();
+            Array.ForEach(proxies, forwarded.KnownIPNetworks.Add);
+            server.UseForwardedHeaders(forwarded);
+        }
+
+        return server;
+    }
+
+    private static Task ServeMetricsAsync(
+        IPEndPoint address, S3Metrics metrics, TimeProvider time, ILogger logger, CancellationToken stopping)
+    {
+        HostPort listen = new($"{address.Address}", address.Port);
+        string host = Dns.GetHostName();
+        Task<MetricsReply> Collect(CancellationToken _)
+        {
+            MetricPage page = new(("ceph_daemon", $"rgw.{host}"), ("instance_id", host));
+            page.AddGauge("ceph_rgw_metadata", "Identifies the gateway.").Add(1, ("hostname", host));
+            metrics.AddTo(page);
+            ProcessMetrics.AddTo(page, $"rgw.{host}");
+            return Task.FromResult(MetricsReply.FromPages(page));
+        }
+
+        Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages = new() { ["/metrics"] = Collect };
+        return new MetricsEndpoint(listen.Host, () => listen, pages, time, logger).RunAsync(stopping);
+    }
+
+    private static IPEndPoint ParseEndpoint(string text) =>
+        IPEndPoint.Parse(text) is var address && text.EndsWith($":{address.Port}", StringComparison.Ordinal) ? address
+            : throw new FormatException();
+
+    private static Option<T[]> CreateList<T>(string name, string form, string description, Func<string, T> parse) => new(name)
+    {
+        Description = $"{description} Can be repeated.", HelpName = form,
+        CustomParser = result =>
+        {
+            try
+            {
+                return [.. result.Tokens.Select(token => parse(token.Value))];
+            }
+            catch (FormatException)
+            {
+                result.AddError($"Invalid {name}: expected {form}.");
+                return [];
+            }
+        },
+    };
+
+    private static Option<TimeSpan> CreateDuration(string name, string description, string value, bool isHidden = false) => new(name)
+    {
+        Description = description, Hidden = isHidden, DefaultValueFactory = _ => QuantityParser.ParseDuration(value)!.Value,
+        CustomParser = result =>
+        {
+            TimeSpan? parsed = QuantityParser.ParseDuration(result.Tokens[0].Value);
+            if (!(parsed > TimeSpan.Zero))
+            {
+                result.AddError($"Invalid {name} '{result.Tokens[0].Value}': expected a duration such as 30s or 7d.");
+            }
+
+            return parsed ?? default;
+        },
+    };
+}

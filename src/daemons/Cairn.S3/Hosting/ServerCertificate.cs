@@ -1,0 +1,66 @@
+using System.Net.Security;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.S3.Hosting;
+
+/// <summary>The operator's certificate. New connections use the files' new contents as soon as the certificate and the key match.</summary>
+internal sealed class ServerCertificate
+{
+    private readonly string[] _paths;
+    private readonly ILogger _logger;
+    private readonly Lock _gate = new();
+    private string[] _texts = [];
+    private string? _problem;
+    private SslStreamCertificateContext _context = null!;
+
+    /// <exception cref="IOException">The files cannot be used.</exception>
+    public ServerCertificate(string certificatePath, string keyPath, ILogger logger)
+    {
+        (_paths, _logger) = ([certificatePath, keyPath], logger);
+        Load();
+    }
+
+    /// <summary>Reading two small files costs far less than the handshake, and works however they are replaced.</summary>
+    public SslStreamCertificateContext Get()
+    {
+        lock (_gate)
+        {
+            try
+            {
+                Load();
+                _problem = null;
+            }
+            catch (IOException e)
+            {
+                if (_problem != e.Message)
+                {
+                    _logger.Deferred("reload the certificate", _problem = e.Message);
+                }
+            }
+
+            return _context;
+        }
+    }
+
+    private void Load()
+    {
+        try
+        {
+            string[] texts = Array.ConvertAll(_paths, File.ReadAllText);
+            if (!texts.SequenceEqual(_texts))
+            {
+                X509Certificate2 leaf = X509Certificate2.CreateFromPem(texts[0], texts[1]);
+                X509Certificate2Collection chain = [];
+                chain.ImportFromPem(texts[0]);
+                (_context, _texts) = (SslStreamCertificateContext.Create(leaf, chain, offline: true), texts);
+                _logger.CertificateLoaded(leaf.Subject, leaf.NotAfter.ToUniversalTime());
+            }
+        }
+        catch (Exception e) when (e is CryptographicException or ArgumentException or UnauthorizedAccessException)
+        {
+            throw new IOException($"cannot use {_paths[0]} and {_paths[1]} as a certificate and its key in PEM format: {e.Message}", e);
+        }
+    }
+}

@@ -1,0 +1,65 @@
+using System.Diagnostics;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text.Json.Nodes;
+using Amazon.Runtime;
+using Amazon.S3;
+using Cairn.Cluster.Tests.Harness;
+
+namespace Cairn.Cluster.Tests.S3;
+
+/// <summary>A cairn-s3 process that serves HTTP on a port, and HTTPS on the next.</summary>
+internal sealed class GatewayProcess(TestCluster cluster, int port, params string[] options) : IAsyncDisposable
+{
+    private readonly HttpClientFactory _http = new AnyCertificate();
+    private Process? _process;
+
+    public string CertificatePath => Path.Combine(cluster.DataDirectory, $"s3-{port}.pem");
+
+    public static async Task<AWSCredentials> CreateUserAsync(TestCluster cluster, string name)
+    {
+        JsonNode key = JsonNode.Parse(await cluster.CairnAsync("s3", "user", "create", name, "--format", "json"))!;
+        return new BasicAWSCredentials((string)key["access_key"]!, (string)key["secret_key"]!);
+    }
+
+    public string GetUrl(bool isHttps) => isHttps ? $"https://{cluster.Address}:{port + 1}" : $"http://{cluster.Address}:{port}";
+
+    public AmazonS3Client Connect(AWSCredentials user, bool isHttps = false) => new(
+        user, new AmazonS3Config { ServiceURL = GetUrl(isHttps), ForcePathStyle = true, MaxErrorRetry = 0, HttpClientFactory = _http });
+
+    public void WriteCertificate(string name)
+    {
+        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        using X509Certificate2 certificate = new CertificateRequest($"CN={name}", key, HashAlgorithmName.SHA256)
+            .CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.UnixEpoch.AddYears(100));
+        File.WriteAllLines(CertificatePath, [certificate.ExportCertificatePem(), key.ExportPkcs8PrivateKeyPem()]);
+    }
+
+    public async Task StartAsync()
+    {
+        WriteCertificate("first");
+        string log = Path.Combine(cluster.DataDirectory, "log", $"s3-{port}.log");
+        await File.WriteAllTextAsync(log, "");
+        _process = Process.Start(
+            "/bin/sh",
+            [
+                "-c", "exec \"$@\" >>\"$0\" 2>&1", log, CairnExecutable.GetPath("cairn-s3"), "--conf", cluster.ConfPath, "--http",
+                $"{cluster.Address}:{port}", "--https", $"{cluster.Address}:{port + 1}", "--cert", CertificatePath, .. options,
+            ]);
+        await ClusterWaits.WaitForLogAsync(log, "serving S3 at https");
+    }
+
+    /// <summary>Kills it.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        using Process? process = Interlocked.Exchange(ref _process, null);
+        process?.Kill();
+        await (process?.WaitForExitAsync() ?? Task.CompletedTask);
+    }
+
+    private sealed class AnyCertificate : HttpClientFactory
+    {
+        public override HttpClient CreateHttpClient(IClientConfig clientConfig) =>
+            new(new SocketsHttpHandler { UseProxy = false, SslOptions = { RemoteCertificateValidationCallback = (_, _, _, _) => true } });
+    }
+}

@@ -1,0 +1,317 @@
+using System.Collections.Concurrent;
+using System.Net;
+using System.Net.Security;
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using Amazon.Runtime;
+using Amazon.S3;
+using Amazon.S3.Model;
+using Amazon.S3.Transfer;
+using Cairn.Client;
+using Cairn.Cluster.Tests.Harness;
+using Cairn.Simulation.Buckets;
+
+namespace Cairn.Cluster.Tests.S3;
+
+/// <summary>A cluster with an erasure-coded data pool and two gateways.</summary>
+public sealed class GatewayFixture : IAsyncLifetime
+{
+    internal TestCluster Cluster { get; private set; } = null!;
+
+    internal GatewayProcess[] Gateways { get; private set; } = [];
+
+    internal AWSCredentials User { get; private set; } = null!;
+
+    public async ValueTask InitializeAsync()
+    {
+        Cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
+        await Cluster.CreatePoolAsync("s3", pgs: 4);
+        await Cluster.CairnAsync("pool", "create", "bulk", "--erasure", "2+1");
+        await Cluster.CairnAsync("s3", "setup", "--data-pool", "bulk");
+        User = await GatewayProcess.CreateUserAsync(Cluster, "alice");
+        Gateways = [new(Cluster, 7480, "--gc-delay", "2s", "--test-day", "8s"), new(Cluster, 7490, "--gc-delay", "2s", "--test-day", "8s")];
+        await Task.WhenAll(Gateways.Select(static gateway => gateway.StartAsync()));
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await Task.WhenAll(Gateways.Select(static gateway => gateway.DisposeAsync().AsTask()));
+        await (Cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+    }
+}
+
+/// <summary>Runs the AWS SDK with its default settings against real gateways.</summary>
+public sealed class GatewayTests(GatewayFixture s3) : IClassFixture<GatewayFixture>, IAsyncLifetime
+{
+    private readonly string _bucket = $"b-{Guid.NewGuid():N}";
+    private readonly AmazonS3Client[] _clients = [s3.Gateways[0].Connect(s3.User), s3.Gateways[1].Connect(s3.User, isHttps: true)];
+
+    private AmazonS3Client Client => _clients[0];
+
+    public async ValueTask InitializeAsync() => await Client.PutBucketAsync(_bucket);
+
+    public ValueTask DisposeAsync()
+    {
+        Array.ForEach(_clients, static client => client.Dispose());
+        return ValueTask.CompletedTask;
+    }
+
+    [Theory]
+    [InlineData(0, 0)]
+    [InlineData(0, 4096)]
+    [InlineData(1, 4097)]
+    [InlineData(0, 17 << 20)]
+    [InlineData(1, (4 << 20) + 1)]
+    public async Task What_one_gateway_stores_the_other_returns(int writer, int size)
+    {
+        const string Key = "a b/+ü%2F&=?😀";
+        byte[] data = RandomNumberGenerator.GetBytes(size);
+        using TransferUtility transfer = new(_clients[writer]);
+        await transfer.UploadAsync(new MemoryStream(data), _bucket, Key);
+        await _clients[writer].CopyObjectAsync(_bucket, Key, _bucket, "copy");
+
+        Assert.Equal([Key, "copy"], (await _clients[1 - writer].ListObjectsAsync(_bucket)).S3Objects.Select(static o => o.Key));
+        Assert.Equal(data, await ReadAsync(_clients[1 - writer], new() { Key = "copy", ChecksumMode = ChecksumMode.ENABLED }));
+        Assert.Equal(data[(size / 3)..], await ReadAsync(Client, new() { Key = Key, ByteRange = size == 0 ? null : new(size / 3, size) }));
+        DeleteObjectsResponse deleted =
+            await Client.DeleteObjectsAsync(new() { BucketName = _bucket, Objects = [new() { Key = Key }, new() { Key = "copy" }] });
+        Assert.Equal(2, deleted.DeletedObjects.Count);
+        await Client.DeleteBucketAsync(_bucket);
+    }
+
+    [Fact]
+    public async Task Exactly_one_of_100_clients_takes_a_lock_even_after_a_delete_marker()
+    {
+        await Client.PutBucketVersioningAsync(new() { BucketName = _bucket, VersioningConfig = new() { Status = VersionStatus.Enabled } });
+        await Client.DeleteObjectAsync(_bucket, "lock");
+
+        string?[] errors = await Task.WhenAll(Enumerable.Range(0, 100).Select(i => GetErrorAsync(
+            _clients[i % 2].PutObjectAsync(new() { BucketName = _bucket, Key = "lock", ContentBody = $"{i}", IfNoneMatch = "*" }))));
+
+        Assert.Equal([null, .. Enumerable.Repeat("PreconditionFailed", 99)], errors.Order());
+    }
+
+    [Fact]
+    public async Task A_presigned_upload_cannot_be_turned_into_a_copy()
+    {
+        await PutAsync("secret", "x");
+        string url = await Client.GetPreSignedURLAsync(
+            new() { BucketName = _bucket, Key = "in", Verb = HttpVerb.PUT, Protocol = Protocol.HTTP, Expires =
+                DateTime.UtcNow.AddHours(1) });
+        using HttpClient http = new(new SocketsHttpHandler { UseProxy = false });
+        Assert.Equal(HttpStatusCode.OK, (await http.PutAsync(url, new ByteArrayContent([1]))).StatusCode);
+
+        http.DefaultRequestHeaders.Add("x-amz-copy-source", $"{_bucket}/secret");
+
+        Assert.Equal(HttpStatusCode.Forbidden, (await http.PutAsync(url, null)).StatusCode);
+        Assert.Equal([1], await ReadAsync(Client, new() { Key = "in" }));
+    }
+
+    [Fact]
+    public async Task A_customer_key_is_needed_for_any_range_of_its_object()
+    {
+        byte[] data = RandomNumberGenerator.GetBytes((4 << 20) + 77);
+        string key = Convert.ToBase64String(RandomNumberGenerator.GetBytes(32));
+        await _clients[1].PutObjectAsync(new()
+        {
+            BucketName = _bucket, Key = "k", InputStream = new MemoryStream(data), ServerSideEncryptionCustomerProvidedKey = key,
+            ServerSideEncryptionCustomerMethod = ServerSideEncryptionCustomerMethod.AES256,
+        });
+
+        Assert.Equal("InvalidRequest", await GetErrorAsync(_clients[1].GetObjectAsync(_bucket, "k")));
+        foreach ((int first, int last) in new[] { (0, 0), (65_519, 65_520), (65_520, 3 << 20), (4_193_279, data.Length - 1) })
+        {
+            Assert.Equal(data[first..(last + 1)], await ReadAsync(_clients[1], new()
+            {
+                Key = "k", ByteRange = new(first, last), ServerSideEncryptionCustomerProvidedKey = key,
+                ServerSideEncryptionCustomerMethod = ServerSideEncryptionCustomerMethod.AES256,
+            }));
+        }
+    }
+
+    [Fact]
+    public async Task A_quota_and_a_suspension_apply_to_the_next_request()
+    {
+        await PutAsync("old", "123456");
+        await s3.Cluster.CairnAsync("s3", "quota", "bucket", _bucket, "--max-size", "10");
+        Assert.Equal("QuotaExceeded", await GetErrorAsync(PutAsync("new", "12345", 1)));
+        await PutAsync("old", "1234567890");
+
+        using AmazonS3Client bob = s3.Gateways[0].Connect(await GatewayProcess.CreateUserAsync(s3.Cluster, "bob"));
+        await bob.ListBucketsAsync();
+        await s3.Cluster.CairnAsync("s3", "user", "suspend", "bob");
+        Assert.Equal("UserSuspended", await GetErrorAsync(bob.ListBucketsAsync()));
+    }
+
+    [Fact]
+    public async Task A_lifecycle_rule_frees_an_abandoned_upload_and_expired_objects()
+    {
+        string id = (await Client.InitiateMultipartUploadAsync(_bucket, "tmp/upload")).UploadId;
+        await Client.UploadPartAsync(
+            new() { BucketName = _bucket, Key = "tmp/upload", UploadId = id, PartNumber = 1, InputStream =
+                new MemoryStream(new byte[12_345]) });
+        await Task.WhenAll(PutAsync("tmp/object", new string('x', 12_345)), PutAsync("keep", "x"));
+        Assert.Contains(id, await s3.Cluster.CairnAsync("s3", "uploads", _bucket), StringComparison.Ordinal);
+        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        PoolContext data = (await cluster.OpenPoolAsync("bulk")).WithNamespace("s3");
+        string[] pieces = await data.ListObjectsAsync().Select(static piece => piece.Name)
+            .Where(async (name, token) => await TryGetSizeAsync(data, name) == 12_345).ToArrayAsync();
+        Assert.Equal(2, pieces.Length);
+
+        LifecycleRule rule = new()
+        {
+            Status = LifecycleRuleStatus.Enabled, Filter =
+                new() { LifecycleFilterPredicate = new LifecyclePrefixPredicate { Prefix = "tmp/" } },
+            Expiration = new() { Days = 1 }, AbortIncompleteMultipartUpload = new() { DaysAfterInitiation = 1 },
+        };
+        await Client.PutLifecycleConfigurationAsync(_bucket, new() { Rules = [rule] });
+
+        await Hang.UntilAsync(async () => await TryGetSizeAsync(data, pieces[0]) is null && await TryGetSizeAsync(data, pieces[1]) is null);
+        Assert.Equal("keep", Assert.Single((await Client.ListObjectsAsync(_bucket)).S3Objects).Key);
+    }
+
+    [Fact]
+    public async Task No_key_is_hidden_while_the_index_splits()
+    {
+        // The longest keys and the largest inline data make each entry weigh more than 5 KiB.
+        ConcurrentBag<string> written = [];
+        Task writers = Parallel.ForAsync(0, 1_800, new ParallelOptions { MaxDegreeOfParallelism = 8 }, async (i, _) =>
+        {
+            string key = $"{i * 7 % 1_800:d4}".PadRight(1024, 'k');
+            await PutAsync(key, new string('x', 4096), i % 2);
+            written.Add(key);
+        });
+        for (bool isLast = false; !isLast;)
+        {
+            isLast = writers.IsCompleted;
+            string[] before = [.. written];
+            string[] listed =
+                await Client.Paginators.ListObjectsV2(new() { BucketName = _bucket }).S3Objects.Select(static o => o.Key).ToArrayAsync();
+            Assert.Empty(before.Except(listed));
+            Assert.Equal(listed.Distinct().Order(StringComparer.Ordinal), listed);
+        }
+
+        await writers;
+        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        Assert.Contains(await (await cluster.OpenPoolAsync("s3")).ListObjectsAsync().ToListAsync(), static o => o.Name.Count('.') == 2);
+    }
+
+    [Fact]
+    public async Task A_new_certificate_is_used_without_a_restart_and_a_broken_one_is_not()
+    {
+        s3.Gateways[0].WriteCertificate("second");
+        Assert.Equal("CN=second", await GetSubjectAsync());
+        await File.WriteAllTextAsync(s3.Gateways[0].CertificatePath, "half a file");
+        Assert.Equal("CN=second", await GetSubjectAsync());
+
+        async Task<string> GetSubjectAsync()
+        {
+            using TcpClient tcp = new(s3.Cluster.Address, new Uri(s3.Gateways[0].GetUrl(isHttps: true)).Port);
+            await using SslStream tls = new(tcp.GetStream(), false, (_, _, _, _) => true);
+            await tls.AuthenticateAsClientAsync("s3");
+            return tls.RemoteCertificate!.Subject;
+        }
+    }
+
+    [Fact]
+    public async Task A_key_is_linearizable_while_gateways_and_OSDs_are_killed()
+    {
+        ConcurrentBag<(int Key, KeyRequest Request)> history = [];
+        long ticks = 0;
+        using CancellationTokenSource stop = new();
+        Task[] workers = [.. Enumerable.Range(0, 4).Select(worker => Task.Run(() => WorkAsync(worker)))];
+        foreach (int victim in (int[])[0, 1])
+        {
+            await MakeProgressAsync();
+            await s3.Gateways[victim].DisposeAsync();
+            await s3.Cluster.DevAsync("kill", $"osd.{victim}");
+            await MakeProgressAsync();
+            await s3.Cluster.DevAsync("start", $"osd.{victim}");
+            await s3.Gateways[victim].StartAsync();
+            await s3.Cluster.WaitForCleanAsync();
+        }
+
+        await stop.CancelAsync();
+        await Task.WhenAll(workers);
+        Assert.All(
+            history.GroupBy(static e => e.Key, static e => e.Request), static key => Assert.True(KeyHistory.IsLinearizable(key, false)));
+
+        Task MakeProgressAsync()
+        {
+            int target = history.Count + 100;
+            return Hang.UntilAsync(() => Task.FromResult(history.Count >= target || workers.Any(static w => w.IsFaulted)));
+        }
+
+        async Task WorkAsync(int worker)
+        {
+            // Keys change over time, which keeps each history short enough to check.
+            for (int step = 1; !stop.IsCancellationRequested; step++)
+            {
+                (int key, int value, long started) = (history.Count / 100, (step * 4) + worker, Interlocked.Increment(ref ticks));
+                KeyRequest? request = step % 3 == 0 ? null : new(KeyAction.Write, value, started);
+                try
+                {
+                    await (request is null ? Task.CompletedTask : PutAsync($"{key}", $"{value}".PadRight(value % 8 * 1000), worker % 2));
+                    request ??= new(KeyAction.Read, await ReadValueAsync(_clients[worker % 2], $"{key}"), started);
+                    request.Ended = Interlocked.Increment(ref ticks);
+                }
+                catch (HttpRequestException e) when (e.HttpRequestError == HttpRequestError.ConnectionError
+                    && e.InnerException is SocketException)
+                {
+                    await Hang.UntilAsync(async () => await IsServingAsync(worker % 2) || stop.IsCancellationRequested);
+                }
+                catch (Exception e) when (e is HttpRequestException or IOException
+                    or AmazonS3Exception { StatusCode: HttpStatusCode.ServiceUnavailable })
+                {
+                    // The outcome is unknown.
+                }
+
+                if (request is not null)
+                {
+                    history.Add((key, request));
+                }
+            }
+        }
+    }
+
+    private static async Task<string?> GetErrorAsync(Task request) =>
+        ((AmazonS3Exception?)await Record.ExceptionAsync(() => request))?.ErrorCode;
+
+    private static async Task<long?> TryGetSizeAsync(PoolContext pool, string name)
+    {
+        try
+        {
+            return (await pool.StatAsync(name)).Size;
+        }
+        catch (ObjectNotFoundException)
+        {
+            return null;
+        }
+    }
+
+    private async Task<bool> IsServingAsync(int gateway) => await Record.ExceptionAsync(() => _clients[gateway].ListBucketsAsync()) is null;
+
+    private Task<PutObjectResponse> PutAsync(string key, string body, int gateway = 0) =>
+        _clients[gateway].PutObjectAsync(new() { BucketName = _bucket, Key = key, ContentBody = body });
+
+    private async Task<int> ReadValueAsync(AmazonS3Client client, string key)
+    {
+        try
+        {
+            return int.Parse(await ReadAsync(client, new() { Key = key }), null);
+        }
+        catch (NoSuchKeyException)
+        {
+            return 0;
+        }
+    }
+
+    private async Task<byte[]> ReadAsync(AmazonS3Client client, GetObjectRequest request)
+    {
+        request.BucketName = _bucket;
+        using GetObjectResponse response = await client.GetObjectAsync(request);
+        using MemoryStream data = new();
+        await response.ResponseStream.CopyToAsync(data);
+        return data.ToArray();
+    }
+}
