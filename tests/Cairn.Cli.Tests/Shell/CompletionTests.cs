@@ -35,7 +35,7 @@ public sealed class CompletionTests
     public async Task Names_are_offered_for_the_parameter_at_the_cursor(string line, string? expected)
     {
         await using CliFixture world = new();
-        (_, string output, _) = await world.RunAsync("complete", $"cairn --conf {world.ConfPath} {line}");
+        (_, string output, _) = await world.RunAsync("complete", $"cairn --conf {world.ConfPath} {line}", "--timeout", "5m");
         Assert.Equal(expected, output.Split('\n', StringSplitOptions.RemoveEmptyEntries).SingleOrDefault());
     }
 }

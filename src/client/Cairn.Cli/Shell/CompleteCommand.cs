@@ -7,15 +7,14 @@ namespace Cairn.Cli.Shell;
 /// <summary>`cairn complete`: called by the shell completion scripts when the user presses Tab.</summary>
 internal static class CompleteCommand
 {
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(2);
-
     public static Command Create(Func<RootCommand> root)
     {
         Command complete = Define(
             "complete", "List the possible completions of a command line.", Text("line", "Command line up to the cursor."),
-            async (cli, line) => await cli.Show(
-                (IReadOnlyList<string>)[.. GetCompletions(root(), line), .. await GetNamesAsync(root(), line, cli.Token)], static words =>
-                    words));
+            Duration("--timeout", "Time to wait for the cluster. Default: 2s.", "2s"),
+            async (cli, line, timeout) => await cli.Show(
+                (IReadOnlyList<string>)[.. GetCompletions(root(), line), .. await GetNamesAsync(root(), line, timeout, cli.Token)],
+                static words => words));
         complete.Hidden = true;
         return complete;
     }
@@ -34,7 +33,8 @@ internal static class CompleteCommand
     }
 
     /// <summary>Lists the names that the parameter at the cursor accepts, or nothing if the cluster does not respond promptly.</summary>
-    internal static async Task<IEnumerable<string>> GetNamesAsync(RootCommand root, string line, CancellationToken cancellationToken)
+    internal static async Task<IEnumerable<string>> GetNamesAsync(
+        RootCommand root, string line, TimeSpan timeout, CancellationToken cancellationToken)
     {
         if (Split(line) is not (var before, var word) || word.StartsWith('-'))
         {
@@ -47,7 +47,7 @@ internal static class CompleteCommand
         Symbol? target =
             command.Options.FirstOrDefault(o => o.Arity.MinimumNumberOfValues > 0 && (o.Name == last || o.Aliases.Contains(last)))
             ?? (Symbol?)command.Arguments.FirstOrDefault(a => (parsed.GetResult(a)?.Tokens.Count ?? 0) < a.Arity.MaximumNumberOfValues);
-        using CancellationTokenSource timer = new(Timeout, TimeProvider.System);
+        using CancellationTokenSource timer = new(timeout, TimeProvider.System);
         using CancellationTokenRegistration interrupt = cancellationToken.Register(timer.Cancel);
         parsed.InvocationConfiguration.Error = TextWriter.Null;
         try
