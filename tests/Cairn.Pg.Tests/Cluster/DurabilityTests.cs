@@ -154,6 +154,23 @@ public sealed class DurabilityTests
         Assert.Equal(OpStatus.Ok, cluster.Execute("a", new OmapRemoveKeysOp(["k"])).Status);
     }
 
+    [Fact]
+    public void An_omap_entry_can_be_replaced_with_a_smaller_one_on_a_full_OSD()
+    {
+        var cluster = new TestCluster(3, 0, 1, 2);
+        cluster.Run();
+        OmapSetOp Set(string key, int bytes) => new([new(key, new byte[bytes])]);
+        OmapCompareOp isOld = new("k", Comparison.Equal, new byte[100]);
+        cluster.Execute("a", Set("k", 100));
+        cluster.Osds[1].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Full));
+        cluster.Run();
+        Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", isOld, isOld, Set("k", 101)).Status);
+        Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", isOld, Set("g", 10)).Status);
+        Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", isOld with { Comparison = Comparison.NotEqual }, Set("k", 10)).Status);
+        Assert.Equal(OpStatus.NoSpace, cluster.Execute("a", Set("k", 100), isOld, Set("k", 0)).Status);
+        Assert.Equal(OpStatus.Ok, cluster.Execute("a", isOld, new OmapRemoveKeysOp(["k"]), Set("g", 99)).Status);
+    }
+
     [Theory]
     [InlineData(OpStatus.QuotaExceeded)]
     [InlineData(OpStatus.NoSpace)]

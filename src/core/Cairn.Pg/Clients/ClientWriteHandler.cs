@@ -183,9 +183,22 @@ internal sealed class ClientWriteHandler(
         return poolFull && (pg.Pool.QuotaMaxBytes > 0 || pg.Pool.QuotaMaxObjects > 0) ? OpStatus.QuotaExceeded : OpStatus.NoSpace;
     }
 
+    /// <summary>
+    /// Whether the operation's own conditions prove that it replaces entries with smaller ones. That is how an index, such as a bucket's,
+    /// records a deletion and updates its counters.
+    /// </summary>
+    private static bool ShrinksOmap(IReadOnlyList<ObjectOp> steps)
+    {
+        HashSet<string> replaced = [.. steps.Where(static s => s is OmapSetOp or OmapRemoveKeysOp).SelectMany(static s => s.OmapKeys)];
+        long freed = steps.TakeWhile(static s => !s.IsWrite).OfType<OmapCompareOp>()
+            .Where(c => c is { Comparison: Comparison.Equal, Value.IsEmpty: false } && replaced.Remove(c.Key))
+            .Sum(static c => c.Key.Length + c.PayloadBytes);
+        return steps.OfType<OmapSetOp>().SelectMany(static s => s.Values).Sum(static v => (long)v.Key.Length + v.Value.Length) < freed;
+    }
+
     private bool NeedsNoSpace(IReadOnlyList<ObjectOp> steps, ObjectId id, bool isOsdFull) =>
         steps.All(s => !s.IsWrite || (s.Traits & (StepTraits.FreesSpace | StepTraits.EnablesReclaim)) != 0
-            || IsShrink(s, steps, id, isOsdFull)
+            || IsShrink(s, steps, id, isOsdFull) || (s is OmapSetOp or OmapAddOp && ShrinksOmap(steps))
             // An abandoned upload may be what has filled the pool, and its removal begins with the lock on its intent.
             || (s is AcquireLeaseOp && StripeNamespace.FindIntentParent(id.Namespace) is not null && pg.Catalog.TryStat(pg.Id, id, out _)));
 
