@@ -160,6 +160,13 @@ groups:
         annotations:
           summary: "A daemon exited with an error and has not restarted"
           command: "cairn health detail; systemctl reset-failed UNIT; systemctl start UNIT"
+      - alert: CairnGatewayError
+        expr: (ceph_health_detail{name="GATEWAY_ERROR"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "An S3 gateway needs attention"
+          command: "cairn health detail; journalctl -u cairn-s3"
       - alert: CairnDaemonCrashed
         expr: (ceph_health_detail{name="RECENT_CRASH"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m

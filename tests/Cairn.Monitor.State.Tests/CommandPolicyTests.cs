@@ -29,6 +29,11 @@ public sealed class CommandPolicyTests
         Assert.Equal([Action.Volume], Actions.Select(static a => Create(a)).Where(c => Allows(caps, c)).Select(static c => c.ActionCase));
 
     [Fact]
+    public void A_service_can_change_only_its_secrets() => Assert.Equal(
+        [Action.SecretPut, Action.SecretRemove],
+        Actions.Select(static a => Create(a)).Where(c => Allows("allow rx", c) && !Allows("allow r", c)).Select(static c => c.ActionCase));
+
+    [Fact]
     public void An_operator_cannot_override_any_safety_check() => Assert.All(
         Actions.SelectMany(static action => action.MessageType.Fields.InFieldNumberOrder()
             .Where(static f => f.FieldType == FieldType.Bool && f.Name is "force" or "confirm" or "skip_drain")

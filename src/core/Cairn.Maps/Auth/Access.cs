@@ -8,7 +8,10 @@ public enum Access
     Read = 1,
     Write = 2,
 
-    /// <summary>On monitors, it allows granting capabilities. On OSDs, it allows ordering repairs and scrubs.</summary>
+    /// <summary>
+    /// On monitors, it allows a service to store secrets and report problems, and together with the others, granting capabilities. On OSDs,
+    /// it allows ordering repairs and scrubs.
+    /// </summary>
     Execute = 4,
 
     All = Read | Write | Execute,

@@ -12,6 +12,9 @@ public sealed record MonCaps(Access Access)
     /// <summary>Whether the client is allowed to subscribe to the cluster maps.</summary>
     public bool CanReadMaps => Allows(Access.Read) || !VolumeGrants.IsEmpty || Has(Role.Gateway | Role.VolumeHost | Role.VolumeHostIssuer);
 
+    /// <summary>Whether the client has <c>allow rx</c>, with which it can store secrets of its own and report its problems.</summary>
+    public bool IsService => Allows(Access.Read | Access.Execute);
+
     /// <summary>The volume profiles. They allow volume commands and reading the maps, but nothing else.</summary>
     private ImmutableArray<Grant> VolumeGrants { get; init; } = [];
 

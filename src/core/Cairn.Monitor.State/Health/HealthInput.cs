@@ -55,6 +55,9 @@ public sealed record HealthInput(
     /// <summary>The versions that daemons run, with the names of the daemons, if they have been mixed for a long time.</summary>
     public IReadOnlyList<string> Versions { get; init; } = [];
 
+    /// <summary>One sentence for each problem that an S3 gateway reports.</summary>
+    public IReadOnlyList<string> GatewayProblems { get; init; } = [];
+
     /// <summary>The volumes whose clients report that their I/O is waiting.</summary>
     public IReadOnlyList<(Volumes.VolumeKey Volume, string Reason)> BlockedVolumes { get; init; } = [];
 

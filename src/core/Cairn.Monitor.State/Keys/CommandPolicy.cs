@@ -75,6 +75,7 @@ public static class CommandPolicy
     {
         Role roles = caps.Roles & (Classify(command.ActionCase)?.Roles ?? Role.None);
         return caps.Allows(GetRequiredAccess(command))
+            || ((command.SecretPut ?? command.SecretRemove) is not null && caps.IsService)
             || (roles.HasFlag(Role.Operator) && IsWithinOperatorLimits(command))
             || (roles.HasFlag(Role.OsdHost) && (IsAboutOwnNewOsd(state, client, command) || AddsOwnMonitor(state, client, command)))
             || (roles.HasFlag(Role.PoolOwner) && IsAboutOwnPool(state.Map, caps, command))

@@ -30,6 +30,7 @@ internal sealed class MonitorRpcService(
     MonStatRpcHandler monitors,
     SafetyRpcHandler safety,
     ExitReportRegistry exitReports,
+    GatewayProblemRegistry gateways,
     CrashRpcHandler crashes,
     MembershipRpcHandler members,
     VersionRpcHandler versions,
@@ -160,6 +161,15 @@ internal sealed class MonitorRpcService(
             (client, options) => client.ReportCrashAsync(request, options));
     }
 
+    public override async Task<ReportProblemsReply> ReportProblems(ReportProblemsRequest request, ServerCallContext context)
+    {
+        await RequireAccessAsync(context, Access.Read | Access.Write, static caps => caps.IsService);
+        return await leader.RouteToLeaderAsync(
+            context,
+            _ => gateways.AddAsync(LeaderGateway.GetCaller(context).Name, request),
+            (client, options) => client.ReportProblemsAsync(request, options));
+    }
+
     public override async Task<StatusReply> Status(StatusRequest request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read);
@@ -259,7 +269,7 @@ internal sealed class MonitorRpcService(
     public override async Task<GetSecretsReply> GetSecrets(GetSecretsRequest request, ServerCallContext context)
     {
         RpcAuthorizer.RequireOwnCertificate(context);
-        await RequireAccessAsync(context, Access.Read | Access.Write);
+        await RequireAccessAsync(context, Access.Read | Access.Write, static caps => caps.IsService);
         return await leader.RouteToLeaderAsync(
             context,
             token => secrets.GetAsync(request, LeaderGateway.GetCaller(context), token),

@@ -19,7 +19,7 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
         // A deposed leader would not know that a stolen host has been locked out.
         await node.ConfirmLeadershipAsync(cancellationToken);
         (MonitorState state, string owner) = (feed.State, $"{caller.Name}");
-        if (RpcAuthorizer.GetDenialReason(caller, state.Map, Access.Read | Access.Write) is { } denial)
+        if (RpcAuthorizer.GetDenialReason(caller, state.Map, Access.Read | Access.Write, static caps => caps.IsService) is { } denial)
         {
             throw RpcAuthorizer.CreateDeniedException(caller, state.Map, denial);
         }
