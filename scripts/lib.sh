@@ -81,7 +81,7 @@ need_grpc_python() {
         install_packages python3-grpcio python3-protobuf protobuf-compiler libprotobuf-dev
 }
 
-# Installs the packages of the Node.js sample in artifacts/node.
+# Installs the packages of the Node.js samples in artifacts/node.
 need_grpc_node() {
     need node nodejs npm npm
     local into=$ROOT/artifacts/node

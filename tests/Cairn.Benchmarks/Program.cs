@@ -4,7 +4,7 @@ using Cairn.Benchmarks.Crush;
 // "speed" runs a quick CRUSH benchmark, "pg" one of the PG write path, and "crc" one of checksums. "sizes" prints the encoded size of a
 // map, "map RACKS HOSTS OSDS" prints a map text for crushtool, and "mon OSDS" measures the load of a large cluster on its leader.
 // "catalog CONF VOLUMES MONITOR_PID" measures volume commands on a running cluster, and "leases CAIRN" locks and notifications on
-// one of its own. Any other arguments go to BenchmarkDotNet.
+// one of its own. "fill CONF BUCKET KEY COUNT" adds keys to an S3 bucket. Any other arguments go to BenchmarkDotNet.
 switch (args)
 {
     case ["pg"]:
@@ -19,6 +19,9 @@ switch (args)
         break;
     case ["leases", var executable]:
         Environment.ExitCode = await Cairn.Benchmarks.Client.LeaseBenchmark.RunAsync(executable, Console.Out) ? 0 : 1;
+        break;
+    case ["fill", var conf, var bucket, var key, var count]:
+        await Cairn.Benchmarks.Buckets.BucketLoader.FillAsync(conf, bucket, key, int.Parse(count));
         break;
     case ["crc"]:
         Cairn.Benchmarks.Checksums.Crc32CQuickBenchmark.Print(Console.Out);

@@ -139,9 +139,10 @@ public sealed class Bucket
             token);
 
     /// <summary>Refuses to continue if the request was authorized or planned under a configuration that has since changed.</summary>
-    public async Task RevalidateAsync(CancellationToken token)
+    /// <param name="bytes">The size of the request's data. Only small requests can be fast enough to skip the check.</param>
+    public async Task RevalidateAsync(long bytes, CancellationToken token)
     {
-        if (Store.Time.GetElapsedTime(_opened) > ConfigLifetime)
+        if (bytes > Store.Options.InlineBytes || Store.Time.GetElapsedTime(_opened) > ConfigLifetime)
         {
             BucketRecord? current = await (await Store.Catalog.GetViewAsync()).FindBucketAsync(Record.Name, token);
             if (current?.Id != Record.Id)
@@ -172,7 +173,7 @@ public sealed class Bucket
     /// <param name="bytes">The size of the data that it adds.</param>
     internal async Task<T> CommitAsync<T>(string key, string[] names, long bytes, Func<KeyTransaction, T> decide, CancellationToken token)
     {
-        await RevalidateAsync(token);
+        await RevalidateAsync(bytes, token);
 
         // Other commits of this process may not be in the published usage yet.
         BucketUsage own = new(1, bytes);
@@ -238,7 +239,7 @@ public sealed class Bucket
                 },
                 token);
         }
-        catch (Exception e) when (!isCommitting || e is S3Exception)
+        catch (Exception e) when (!isCommitting || e is S3Exception or NoSpaceException)
         {
             // After a timeout, a piece may still arrive. The garbage collector's delay covers that.
             bool isQuiet = e is not (CairnException { MayBeApplied: true } or OperationCanceledException);
@@ -260,11 +261,14 @@ public sealed class Bucket
         }
     }
 
-    /// <summary>Refuses an upload before its data is received if it cannot fit.</summary>
-    public async Task CheckQuotaAsync(string key, long length, CancellationToken token)
+    /// <summary>Applies the quotas before any data is received.</summary>
+    /// <returns>The most that an upload can have.</returns>
+    public async Task<long> LimitLengthAsync(string key, long minLength, long maxLength, CancellationToken token)
     {
-        BucketUsage headroom = await Store.GetHeadroomAsync(Record, _owner, token);
-        CheckQuota(headroom, 0, length <= headroom.Bytes ? 0 : length - ((await FindAsync(key, VersionRules.NullId, token))?.Size ?? 0));
+        long room = Math.Max((await Store.GetHeadroomAsync(Record, _owner, token)).Bytes, 0);
+        room += maxLength <= room ? 0 : (await FindAsync(key, VersionRules.NullId, token))?.Size ?? 0;
+        CheckQuota(new(0, room), 0, minLength);
+        return Math.Min(room, maxLength);
     }
 
     private static void CheckQuota(BucketUsage headroom, long objects, long bytes)

@@ -10,7 +10,7 @@ namespace Cairn.Buckets;
 /// </summary>
 public sealed class BucketMaintenance(BucketStore store)
 {
-    private const string ObjectName = "maintenance";
+    internal const string ObjectName = "maintenance";
     private const int Concurrency = 8;
 
     /// <summary>How much faster than real time the trusted clock can run to catch up, for example after all gateways were down.</summary>
@@ -18,8 +18,14 @@ public sealed class BucketMaintenance(BucketStore store)
 
     private (long Timestamp, long ClockMs)? _seen;
 
-    /// <summary>Keeps other gateways from repeating the work.</summary>
-    public Task<IObjectLock?> TryLockAsync(CancellationToken token) => store.Pool.TryLockAsync(ObjectName, null, token);
+    /// <summary>Runs a pass, unless another gateway is running one.</summary>
+    public async Task RunExclusivelyAsync(Func<Task> pass, CancellationToken token)
+    {
+        Task<IObjectLock?> locking = store.Pool.TryLockAsync(ObjectName, null, token);
+        await locking.SkipIfFullAsync();
+        await using IObjectLock? held = locking.IsFaulted ? null : await locking;
+        await (held is not null || locking.IsFaulted ? pass() : Task.CompletedTask);
+    }
 
     /// <summary>
     /// Returns the time to use for expiry. It is stored in the cluster and follows this host's clock at a limited rate, so a clock that is
@@ -39,13 +45,15 @@ public sealed class BucketMaintenance(BucketStore store)
 
     /// <returns>Zero if the time has never been written.</returns>
     public async Task<long> ReadTimeAsync(string name, CancellationToken token) =>
-        await store.Pool.AddOmapAsync(ObjectName, name, 0, token);
+        (await store.Pool.GetOmapAsync(ObjectName, [name], token)).GetValueOrDefault(name) is { } value
+            ? BinaryPrimitives.ReadInt64LittleEndian(value)
+            : 0;
 
     public Task WriteTimeAsync(string name, long timeMs, CancellationToken token)
     {
         byte[] value = new byte[sizeof(long)];
         BinaryPrimitives.WriteInt64LittleEndian(value, timeMs);
-        return store.Pool.SetOmapAsync(ObjectName, [new(name, value)], token);
+        return store.Pool.SetOmapAsync(ObjectName, [new(name, value)], token).SkipIfFullAsync();
     }
 
     /// <summary>Visits every bucket once. A failure in one is reported, and does not keep the others from being visited.</summary>
@@ -54,11 +62,8 @@ public sealed class BucketMaintenance(BucketStore store)
     {
         await foreach (BucketRecord record in store.Catalog.ListBucketsAsync(token))
         {
-            await TryAsync(record, async bucket =>
-            {
-                await (visit?.Invoke(bucket) ?? Task.CompletedTask);
-                await TidyAsync(bucket, nowMs, isRemoved: false, token);
-            });
+            await (visit is null ? Task.CompletedTask : TryAsync(record, visit));
+            await TryAsync(record, bucket => TidyAsync(bucket, nowMs, isRemoved: false, token));
         }
 
         await foreach (OrphanRecord orphan in store.Catalog.ListAsync<OrphanRecord>(S3Catalog.Orphans, "", token))
@@ -161,10 +166,16 @@ public sealed class BucketMaintenance(BucketStore store)
         {
             long weight = ShardMap.GetUsage(shard).Weight;
             await map.PublishAsync(shard.Id, token);
+            if (shard.Steps[1].Info?.Size != weight)
+            {
+                // A pool's quota and statistics ignore omaps, but count the size of a sparse object.
+                await map.TryAsync(shard.Id, new ObjectOperation().AssertExists().Truncate(weight), token).SkipIfFullAsync();
+            }
+
             await (shard.Header.State != ShardState.Active ? map.Editor.FinishAsync(shard, token)
                 : weight > store.Options.ShardWeight ? map.Editor.SplitAsync(shard.Header.Low, token)
                 : weight == 0 && shard.Id.Length > 0 ? map.Editor.RetireAsync(shard, token)
-                : Task.CompletedTask);
+                : Task.CompletedTask).SkipIfFullAsync();
         }
     }
 

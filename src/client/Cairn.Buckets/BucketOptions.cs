@@ -17,7 +17,7 @@ public sealed record BucketOptions
     /// <summary>The time after which the writer of uncommitted data is presumed dead. If it is not, its commit fails.</summary>
     public TimeSpan PendingTimeout { get; init; } = TimeSpan.FromDays(1);
 
-    /// <summary>The weight at which a shard splits. Half of it is copied while writers wait: about 4,000 entries.</summary>
+    /// <summary>The weight at which a shard splits. Up to half of it, about 4,000 entries, is copied while writers wait.</summary>
     public int ShardWeight { get; init; } = 4 << 20;
 
     /// <summary>Objects of up to this size are stored in the index, which saves two writes and the padding of erasure coding.</summary>

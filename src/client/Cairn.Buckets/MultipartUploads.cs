@@ -91,7 +91,7 @@ public readonly struct MultipartUploads(Bucket bucket)
             {
                 result = await CommitAsync(key, upload, result, new Content { Blobs = { kept } }, check, token);
             }
-            catch (S3Exception e) when (e.Error == S3Error.SlowDown)
+            catch (S3Exception e) when (e.Error == S3Error.OperationAborted)
             {
                 continue;
             }
@@ -191,7 +191,7 @@ public readonly struct MultipartUploads(Bucket bucket)
         {
             if (GetOpen(entries, upload.Template.Id).Revision != upload.Revision)
             {
-                throw new S3Exception(S3Error.SlowDown, "A part was uploaded during the completion.");
+                throw new S3Exception(S3Error.OperationAborted, "A part was uploaded during the completion.");
             }
 
             check?.Invoke(entries.GetLatest());

@@ -69,6 +69,7 @@ public enum S3Error
     DeleteConflict,
     EntityAlreadyExists,
     InvalidBucketState,
+    OperationAborted,
 
     MissingContentLength = 411_00,
     PreconditionFailed = 412_00,

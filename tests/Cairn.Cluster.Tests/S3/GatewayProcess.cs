@@ -8,7 +8,7 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests.S3;
 
-/// <summary>A cairn-s3 process that serves HTTP on a port, and HTTPS on the next.</summary>
+/// <summary>A cairn-s3 process that serves HTTP, HTTPS and metrics on consecutive ports.</summary>
 internal sealed class GatewayProcess(TestCluster cluster, int port, params string[] options) : IAsyncDisposable
 {
     private readonly HttpClientFactory _http = new AnyCertificate();
@@ -44,9 +44,18 @@ internal sealed class GatewayProcess(TestCluster cluster, int port, params strin
             "/bin/sh",
             [
                 "-c", "exec \"$@\" >>\"$0\" 2>&1", log, CairnExecutable.GetPath("cairn-s3"), "--conf", cluster.ConfPath, "--http",
-                $"{cluster.Address}:{port}", "--https", $"{cluster.Address}:{port + 1}", "--cert", CertificatePath, .. options,
+                $"{cluster.Address}:{port}", "--https", $"{cluster.Address}:{port + 1}", "--cert", CertificatePath,
+                "--metrics", $"{cluster.Address}:{port + 2}", "--domain", "s3.test", .. options,
             ]);
         await ClusterWaits.WaitForLogAsync(log, "serving S3 at https");
+    }
+
+    /// <summary>Stops it as systemd does, which releases the maintenance lock.</summary>
+    public async Task StopAsync()
+    {
+        (await CairnExecutable.RunAsync("/bin/sh", ["-c", $"kill {_process!.Id}"], new Dictionary<string, string>())).EnsureSuccess();
+        await _process.WaitForExitAsync().WaitAsync(Hang.Limit);
+        Assert.Equal(0, _process.ExitCode);
     }
 
     /// <summary>Kills it.</summary>

@@ -29,7 +29,7 @@ public sealed class GatewayFixture : IAsyncLifetime
         await Cluster.CairnAsync("pool", "create", "bulk", "--erasure", "2+1");
         await Cluster.CairnAsync("s3", "setup", "--data-pool", "bulk");
         User = await GatewayProcess.CreateUserAsync(Cluster, "alice");
-        Gateways = [new(Cluster, 7480, "--gc-delay", "2s", "--test-day", "8s"), new(Cluster, 7490, "--gc-delay", "2s", "--test-day", "8s")];
+        Gateways = [new(Cluster, 7480), new(Cluster, 7490)];
         await Task.WhenAll(Gateways.Select(static gateway => gateway.StartAsync()));
     }
 
@@ -41,7 +41,7 @@ public sealed class GatewayFixture : IAsyncLifetime
 }
 
 /// <summary>Runs the AWS SDK with its default settings against real gateways.</summary>
-public sealed class GatewayTests(GatewayFixture s3) : IClassFixture<GatewayFixture>, IAsyncLifetime
+public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<GatewayFixture>, IAsyncLifetime
 {
     private readonly string _bucket = $"b-{Guid.NewGuid():N}";
     private readonly AmazonS3Client[] _clients = [s3.Gateways[0].Connect(s3.User), s3.Gateways[1].Connect(s3.User, isHttps: true)];
@@ -52,6 +52,7 @@ public sealed class GatewayTests(GatewayFixture s3) : IClassFixture<GatewayFixtu
 
     public ValueTask DisposeAsync()
     {
+        _anonymous.Dispose();
         Array.ForEach(_clients, static client => client.Dispose());
         return ValueTask.CompletedTask;
     }
@@ -79,6 +80,51 @@ public sealed class GatewayTests(GatewayFixture s3) : IClassFixture<GatewayFixtu
         await Client.DeleteBucketAsync(_bucket);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_SDK_for_Node_completes_its_tour(bool isHttps)
+    {
+        ImmutableCredentials key = await s3.User.GetCredentialsAsync();
+        const string Command =
+            "cd \"$0\"; until [ -e Cluster.sln ]; do cd ..; done; NODE_PATH=artifacts/node/node_modules node docs/samples/s3.js $1";
+        ProcessResult result = await CairnExecutable.RunAsync(
+            "/bin/sh", ["-c", Command, AppContext.BaseDirectory, _bucket],
+            new Dictionary<string, string>
+            {
+                ["AWS_ACCESS_KEY_ID"] = key.AccessKey, ["AWS_SECRET_ACCESS_KEY"] = key.SecretKey, ["AWS_REGION"] = "eu-west-1",
+                ["AWS_ENDPOINT_URL"] = s3.Gateways[0].GetUrl(isHttps), ["NODE_TLS_REJECT_UNAUTHORIZED"] = "0",
+            });
+        Assert.Equal("second creation: PreconditionFailed\ndeleted: stream, two parts\n", result.EnsureSuccess().Output);
+    }
+
+    [Fact]
+    public async Task A_host_name_selects_a_bucket_and_the_request_is_counted_and_logged()
+    {
+        await AllowAnyoneAsync();
+        await PutAsync("a/b", "x");
+        Assert.Equal("OK", await SendAsync("GET", "/a/b", null, $"host: {_bucket}.s3.test"));
+
+        await ClusterWaits.WaitForLogAsync(Path.Combine(s3.Cluster.DataDirectory, "log", "s3-7480.log"), $"GetObject /{_bucket}/a/b 200");
+        Assert.Matches(@"ceph_rgw_op_get_obj_ops\S* [1-9]", await _anonymous.GetStringAsync($"http://{s3.Cluster.Address}:7482/metrics"));
+    }
+
+    [Fact]
+    public async Task Default_encryption_hides_the_data_from_the_OSDs_but_not_from_another_gateway()
+    {
+        await s3.Cluster.CairnAsync("encryption", "recovery-key", "create", Path.Combine(s3.Cluster.DataDirectory, "recovery.key"));
+        ServerSideEncryptionRule rule =
+            new() { ServerSideEncryptionByDefault = new() { ServerSideEncryptionAlgorithm = ServerSideEncryptionMethod.AES256 } };
+        await Client.PutBucketEncryptionAsync(
+            new() { BucketName = _bucket, ServerSideEncryptionConfiguration = new() { ServerSideEncryptionRules = [rule] } });
+        await PutAsync("k", new string('x', 70_000));
+
+        Assert.Equal(Enumerable.Repeat((byte)'x', 70_000), await ReadAsync(_clients[1], new() { Key = "k" }));
+        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        byte[] stored = await (await OpenDataPoolAsync(cluster)).ReadAsync(Assert.Single(await ListPiecesAsync(cluster)));
+        Assert.Equal(-1, stored.AsSpan().IndexOf("xxxxxxxx"u8));
+    }
+
     [Fact]
     public async Task Exactly_one_of_100_clients_takes_a_lock_even_after_a_delete_marker()
     {
@@ -95,9 +141,9 @@ public sealed class GatewayTests(GatewayFixture s3) : IClassFixture<GatewayFixtu
     public async Task A_presigned_upload_cannot_be_turned_into_a_copy()
     {
         await PutAsync("secret", "x");
+        DateTime expiry = DateTime.UtcNow.AddDays(1);
         string url = await Client.GetPreSignedURLAsync(
-            new() { BucketName = _bucket, Key = "in", Verb = HttpVerb.PUT, Protocol = Protocol.HTTP, Expires =
-                DateTime.UtcNow.AddHours(1) });
+            new() { BucketName = _bucket, Key = "in", Verb = HttpVerb.PUT, Protocol = Protocol.HTTP, Expires = expiry });
         using HttpClient http = new(new SocketsHttpHandler { UseProxy = false });
         Assert.Equal(HttpStatusCode.OK, (await http.PutAsync(url, new ByteArrayContent([1]))).StatusCode);
 
@@ -144,33 +190,6 @@ public sealed class GatewayTests(GatewayFixture s3) : IClassFixture<GatewayFixtu
     }
 
     [Fact]
-    public async Task A_lifecycle_rule_frees_an_abandoned_upload_and_expired_objects()
-    {
-        string id = (await Client.InitiateMultipartUploadAsync(_bucket, "tmp/upload")).UploadId;
-        await Client.UploadPartAsync(
-            new() { BucketName = _bucket, Key = "tmp/upload", UploadId = id, PartNumber = 1, InputStream =
-                new MemoryStream(new byte[12_345]) });
-        await Task.WhenAll(PutAsync("tmp/object", new string('x', 12_345)), PutAsync("keep", "x"));
-        Assert.Contains(id, await s3.Cluster.CairnAsync("s3", "uploads", _bucket), StringComparison.Ordinal);
-        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
-        PoolContext data = (await cluster.OpenPoolAsync("bulk")).WithNamespace("s3");
-        string[] pieces = await data.ListObjectsAsync().Select(static piece => piece.Name)
-            .Where(async (name, token) => await TryGetSizeAsync(data, name) == 12_345).ToArrayAsync();
-        Assert.Equal(2, pieces.Length);
-
-        LifecycleRule rule = new()
-        {
-            Status = LifecycleRuleStatus.Enabled, Filter =
-                new() { LifecycleFilterPredicate = new LifecyclePrefixPredicate { Prefix = "tmp/" } },
-            Expiration = new() { Days = 1 }, AbortIncompleteMultipartUpload = new() { DaysAfterInitiation = 1 },
-        };
-        await Client.PutLifecycleConfigurationAsync(_bucket, new() { Rules = [rule] });
-
-        await Hang.UntilAsync(async () => await TryGetSizeAsync(data, pieces[0]) is null && await TryGetSizeAsync(data, pieces[1]) is null);
-        Assert.Equal("keep", Assert.Single((await Client.ListObjectsAsync(_bucket)).S3Objects).Key);
-    }
-
-    [Fact]
     public async Task No_key_is_hidden_while_the_index_splits()
     {
         // The longest keys and the largest inline data make each entry weigh more than 5 KiB.
@@ -193,7 +212,10 @@ public sealed class GatewayTests(GatewayFixture s3) : IClassFixture<GatewayFixtu
 
         await writers;
         await using CairnClient cluster = await s3.Cluster.ConnectAsync();
-        Assert.Contains(await (await cluster.OpenPoolAsync("s3")).ListObjectsAsync().ToListAsync(), static o => o.Name.Count('.') == 2);
+        PoolContext index = await cluster.OpenPoolAsync("s3");
+        string prefix = $"index.{(await OpenBucketAsync(cluster, new())).Record.Id}.";
+        await Hang.UntilAsync(
+            async () => await index.ListObjectsAsync().AnyAsync(o => o.Name.StartsWith(prefix, StringComparison.Ordinal)));
     }
 
     [Fact]
@@ -203,6 +225,9 @@ public sealed class GatewayTests(GatewayFixture s3) : IClassFixture<GatewayFixtu
         Assert.Equal("CN=second", await GetSubjectAsync());
         await File.WriteAllTextAsync(s3.Gateways[0].CertificatePath, "half a file");
         Assert.Equal("CN=second", await GetSubjectAsync());
+        await Hang.UntilAsync(() => GetHealthAsync(), health => health.Contains(s3.Gateways[0].CertificatePath, StringComparison.Ordinal));
+        s3.Gateways[0].WriteCertificate("third");
+        Assert.Equal("CN=third", await GetSubjectAsync());
 
         async Task<string> GetSubjectAsync()
         {
@@ -276,18 +301,6 @@ public sealed class GatewayTests(GatewayFixture s3) : IClassFixture<GatewayFixtu
 
     private static async Task<string?> GetErrorAsync(Task request) =>
         ((AmazonS3Exception?)await Record.ExceptionAsync(() => request))?.ErrorCode;
-
-    private static async Task<long?> TryGetSizeAsync(PoolContext pool, string name)
-    {
-        try
-        {
-            return (await pool.StatAsync(name)).Size;
-        }
-        catch (ObjectNotFoundException)
-        {
-            return null;
-        }
-    }
 
     private async Task<bool> IsServingAsync(int gateway) => await Record.ExceptionAsync(() => _clients[gateway].ListBucketsAsync()) is null;
 

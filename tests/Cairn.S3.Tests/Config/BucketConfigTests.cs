@@ -49,8 +49,24 @@ public sealed class BucketConfigTests
     [InlineData("NotIpAddress", "IpAddressNear")]
     [InlineData("10.0.0.0/8", "intranet")]
     [InlineData("Condition", "Conditions")]
+    [InlineData("s3:ListBucket", "s3:ListBuckets")]
     public void A_policy_that_would_not_be_enforced_is_refused(string valid, string unknown) => Assert.Equal(
         S3Error.MalformedPolicy, Assert.Throws<S3Exception>(() => Parse("policy", Documents["policy"].Replace(valid, unknown))).Error);
+
+    [Fact]
+    public void A_policy_cannot_pretend_to_protect_tagged_objects_from_deletion() => Assert.Throws<S3Exception>(() => Parse("policy", """
+        {"Statement": {"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject", "Resource": "*",
+         "Condition": {"StringEquals": {"s3:ExistingObjectTag/keep": "yes"}}}}
+        """));
+
+    [Theory]
+    [InlineData("10.0.0.0/8", false)]
+    [InlineData("0.0.0.0/1", true)]
+    [InlineData("2000::/8", true)]
+    public void A_policy_for_a_large_network_is_public(string network, bool isPublic) => Assert.Equal(isPublic, Parse("policy", $$"""
+        {"Statement": {"Effect": "Allow", "Principal": "*", "Action": "*", "Resource": "*",
+         "Condition": {"IpAddress": {"aws:SourceIp": "{{network}}"} } } }
+        """).Policy!.IsPublic);
 
     [Theory]
     [InlineData("tmp/a", 6, true, 0, 3 * Day, true)]
@@ -88,6 +104,15 @@ public sealed class BucketConfigTests
         S3Error.MalformedXML,
         Assert.Throws<S3Exception>(
             () => S3Xml.ParseXml(Encoding.UTF8.GetBytes(string.Concat(Enumerable.Repeat(text, repeats))), "a")).Error);
+
+    [Fact]
+    public void A_tag_with_very_many_attributes_is_refused_before_it_takes_memory()
+    {
+        byte[] document = Encoding.UTF8.GetBytes($"<a{string.Concat(Enumerable.Range(0, 300_000).Select(static i => $" a{i}=''"))}/>");
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        Assert.Throws<S3Exception>(() => S3Xml.ParseXml(document, "a"));
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, document.Length);
+    }
 
     private static BucketConfig Parse(string name, string? text = null) =>
         new(new() { Name = "b", Owner = "owner", Versioning = Versioning.Enabled, Documents = { [name] = text ?? Documents[name] } });

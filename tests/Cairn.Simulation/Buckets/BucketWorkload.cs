@@ -43,22 +43,24 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
         (_cluster, _random, _untilUs) = (simCluster, random, untilUs);
         _options = new()
         {
-            NewId = () =>
-                $"{random.NextULong():x16}{random.NextULong():x16}", ShardWeight = (int)random.NextInRange(1_200, 5_000), InlineBytes = 16,
-            InlineParts = 1, PieceBytes = 64, LargeBuffers = 0, GarbageDelay = TimeSpan.FromSeconds(1), PendingTimeout =
-                TimeSpan.FromSeconds(2),
+            NewId = () => $"{random.NextULong():x16}{random.NextULong():x16}",
+            ShardWeight = (int)random.NextInRange(1_200, 5_000), InlineBytes = 16, InlineParts = 1, PieceBytes = 64, LargeBuffers = 0,
+            GarbageDelay = TimeSpan.FromSeconds(1), PendingTimeout = TimeSpan.FromSeconds(2),
         };
         ClientProcess administrator = simCluster.AddClient();
         administrator.Start(async () =>
         {
             BucketStore store = await OpenAsync(administrator);
-            await store.Catalog.GetDataPoolAsync(default);
+            await store.Catalog.InitializeAsync(default);
             await store.Catalog.ConfigureAsync(settings => settings.DataPool = pool, default);
             await store.Users.CreateAsync(new() { Name = Owner, MaxBuckets = 10 }, "key", new string('s', 16), reuseName: false, default);
             _bucket = await store.CreateAsync(
                 new() { Name = BucketName, Owner = Owner, Versioning = isVersioned ? Versioning.Enabled : default }, default);
+            BucketRecord? merge =
+                hasFaults || random.NextBool(0.7) ? null : await store.CreateAsync(new() { Name = "merge", Owner = Owner }, default);
             _processes.AddRange(Enumerable.Range(0, gateways).Select(_ => StartGateway()));
             ScheduleInterruption();
+            await (merge is null ? Task.CompletedTask : RaceMergeAsync(store, merge));
         });
     }
 
@@ -246,8 +248,8 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
         KeyRequest request = Begin(key, expected is null ? KeyAction.Write : KeyAction.Swap, ++_values, expected ?? 0);
         return CommitAsync(key, request, bucket.PutAsync(
             key, CreatePayload(GetData(request.Value)), () => new() { Etag = $"{request.Value}" },
-            latest => _ =
-                (expected ?? GetValue(latest)) == GetValue(latest) ? 0 : throw new S3Exception(S3Error.PreconditionFailed, "."), default));
+            latest => _ = expected is null || expected == GetValue(latest) ? 0 : throw new S3Exception(S3Error.PreconditionFailed, "."),
+            default));
     }
 
     private async Task CommitAsync(string key, KeyRequest request, Task<ObjectRecord> write)
@@ -282,8 +284,8 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             Task<bool> rival = TryAsync(isAbort ? bucket.Uploads.AbortAsync(key, id, default) : PutPartAsync(1));
             KeyRequest request = Begin(key, KeyAction.Write, value);
             await CommitAsync(key, request, bucket.Uploads.CompleteAsync(
-                key, id, static (upload, stored) =>
-                    (upload.Template, [.. stored.Take(2).Select(static part => part.Blob)]), null, default));
+                key, id, static (upload, stored) => (upload.Template, [.. stored.Take(2).Select(static part => part.Blob)]), null,
+                default));
             Expect(!(await rival && isAbort) || request.IsRefused, "an upload is either completed or aborted", $"{key} {value}");
         }
     }
@@ -327,6 +329,27 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             await TryAsync(
                 isWritten ? store.Open(spare).DeleteAsync(key, null, Owner, bypassGovernance: false, null, default) : Task.CompletedTask);
         }
+    }
+
+    /// <summary>Keeps a shard alternating between no entry and one while maintenance looks for empty shards.</summary>
+    private async Task RaceMergeAsync(BucketStore store, BucketRecord merge)
+    {
+        Bucket bucket = store.Open(merge);
+        string[] keys = ["a", "z"];
+        ObjectRecord heavy = new() { Etag = new('0', _options.ShardWeight) };
+        Task PutAsync(string key) => bucket.PutAsync(key, CreatePayload([1]), () => key == keys[0] ? heavy : new(), null, default);
+        Task<ObjectRecord?> RemoveAsync(string key) => bucket.DeleteAsync(key, null, Owner, bypassGovernance: false, null, default);
+        await PutAsync(keys[0]);
+        await PutAsync(keys[1]);
+        await bucket.Index.Map.Editor.SplitAsync("", default);
+        for (Task pass = new BucketMaintenance(store).RunAsync(store.NowMs, null, default); !pass.IsCompleted;)
+        {
+            Expect(await RemoveAsync(keys[1]) is not null, "a merge loses no entry", keys[1]);
+            await PutAsync(keys[1]);
+        }
+
+        await Task.WhenAll(keys.Select(RemoveAsync));
+        await store.RemoveAsync(bucket.Record, default);
     }
 
     private async Task RemoveSpareBucketAsync(BucketStore store)

@@ -6,7 +6,7 @@ namespace Cairn.Admin.Encryption;
 
 /// <summary>
 /// Manages this client's secrets in the monitors. No other entity can read them, and they are destroyed with the client. This requires the
-/// mon capability <c>allow rw</c> and a recovery key, for which backups are encrypted.
+/// mon capability <c>allow rx</c> or <c>allow rw</c>, and a recovery key, for which backups are encrypted.
 /// </summary>
 public sealed class SecretAdmin
 {

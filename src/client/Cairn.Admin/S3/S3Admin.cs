@@ -31,15 +31,18 @@ public sealed class S3Admin
         CairnClient client = await _monitors.GetClientAsync(cancellationToken);
         PoolContext? data = dataPool is null ? null : await client.OpenPoolAsync(dataPool, cancellationToken);
         BucketStore store = new(client, await OpenOrCreateAsync(client, BucketStore.Name, cancellationToken), new());
-        long current = await store.Catalog.GetDataPoolAsync(cancellationToken);
+        long current = await store.Catalog.InitializeAsync(cancellationToken);
         data ??= current != 0 ? client.OpenPool(current) : await OpenOrCreateAsync(client, DefaultDataPool, cancellationToken);
 
-        // Older buckets may be in other pools, so grants are only added.
+        // Older buckets may be in other pools.
         AuthAdmin auth = new(_monitors);
         ClientInfo? existing = (await auth.ListClientsAsync(cancellationToken)).FirstOrDefault(static info => info.Entity == Client);
-        string[] grants = [$"allow rw pool={BucketStore.Name}", $"allow rw pool={data.PoolName} namespace={BucketStore.Name}"];
+        HashSet<long> used = await store.Catalog.ListBucketsAsync(cancellationToken).Select(static bucket => bucket.DataPool)
+            .Append(data.PoolId).ToHashSetAsync(null, cancellationToken);
+        IEnumerable<string> grants = (await _monitors.GetMapAsync(cancellationToken)).Pools.Values.Where(pool => used.Contains(pool.Id))
+            .Select(static pool => $"allow rw pool={pool.Name} namespace={BucketStore.Name}").Prepend($"allow rw pool={BucketStore.Name}");
         ClientCapabilities caps = new(
-            existing?.Mon ?? "allow r",
+            "allow rx",
             string.Join(", ", grants.Union((existing?.Osd ?? "").Split(", ", StringSplitOptions.RemoveEmptyEntries))));
         await (existing is null ? auth.AddClientAsync(Client, caps, cancellationToken)
             : auth.SetCapabilitiesAsync(Client, caps, cancellationToken: cancellationToken));
@@ -77,8 +80,8 @@ public sealed class S3Admin
     /// <summary>Lists the users by name.</summary>
     public async Task<IReadOnlyList<S3User>> ListUsersAsync(CancellationToken cancellationToken = default) =>
         await RunAsync(
-            async store =>
-                await store.Catalog.ListUsersAsync(cancellationToken).Select(Describe).ToListAsync(cancellationToken), cancellationToken);
+            async store => await store.Catalog.ListUsersAsync(cancellationToken).Select(Describe).ToListAsync(cancellationToken),
+            cancellationToken);
 
     /// <summary>Adds an access key to a user, who can have 100.</summary>
     /// <param name="existing">An access key and its secret from another system, or null to generate them.</param>
@@ -158,6 +161,15 @@ public sealed class S3Admin
             return uploads;
         },
         cancellationToken);
+
+    /// <summary>Shows a gateway's problems in the cluster's health for a minute, or until its next report.</summary>
+    /// <param name="instance">Identifies the gateway's process.</param>
+    /// <param name="problems">Up to eight sentences.</param>
+    public Task ReportProblemsAsync(string instance, IEnumerable<string> problems, CancellationToken cancellationToken = default)
+    {
+        Messaging.Wire.ReportProblemsRequest report = new() { Instance = instance, Problems = { problems } };
+        return _monitors.CallAsync((monitor, call) => monitor.ReportProblemsAsync(report, call), cancellationToken);
+    }
 
     private static S3Credentials CreateCredentials(string user) => new(
         user, RandomNumberGenerator.GetString("ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", 20),

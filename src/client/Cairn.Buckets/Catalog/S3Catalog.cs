@@ -39,26 +39,22 @@ public sealed class S3Catalog
     }
 
     /// <summary>Creates the catalog if necessary, and returns the ID of the pool for new buckets, or 0 if there is none yet.</summary>
-    public async Task<long> GetDataPoolAsync(CancellationToken token)
+    public async Task<long> InitializeAsync(CancellationToken token)
     {
+        await _pool.CreateAsync(BucketMaintenance.ObjectName, exclusive: false, token);
         await _pool.CreateAsync(ObjectName, exclusive: false, token);
         return Parse<SettingsRecord>(await ReadAsync(Settings, token))?.DataPool ?? 0;
     }
 
-    /// <summary>Creates the catalog if necessary, and changes the settings.</summary>
-    public async Task<SettingsRecord> ConfigureAsync(Action<SettingsRecord> change, CancellationToken token)
-    {
-        await _pool.CreateAsync(ObjectName, exclusive: false, token);
-        return await UpdateAsync(
-            async transaction =>
-            {
-                SettingsRecord settings = await transaction.GetAsync<SettingsRecord>(Settings) ?? new();
-                change(settings);
-                transaction.Set(Settings, settings);
-                return settings;
-            },
-            token);
-    }
+    public Task<SettingsRecord> ConfigureAsync(Action<SettingsRecord> change, CancellationToken token) => UpdateAsync(
+        async transaction =>
+        {
+            SettingsRecord settings = await transaction.GetAsync<SettingsRecord>(Settings) ?? new();
+            change(settings);
+            transaction.Set(Settings, settings);
+            return settings;
+        },
+        token);
 
     public IAsyncEnumerable<UserRecord> ListUsersAsync(CancellationToken token) => ListAsync<UserRecord>(Users, "", token);
 

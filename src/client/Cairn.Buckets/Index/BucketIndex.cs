@@ -92,8 +92,8 @@ internal sealed class BucketIndex(ShardMap map, TimeProvider time, Func<Cancella
         string newest = IndexNames.Format(Space.Noncurrent, key);
         bool needsNewest = names.Contains(newest);
         IndexShard shard = await map.ReadAsync(
-            key, read =>
-                _ = needsNewest ? read.GetOmapKeys(names).GetOmapRange(new OmapQuery { Prefix = newest }, 1) : read.GetOmapKeys(names),
+            key,
+            read => _ = needsNewest ? read.GetOmapKeys(names).GetOmapRange(new OmapQuery { Prefix = newest }, 1) : read.GetOmapKeys(names),
             token);
         KeyTransaction transaction = new(key);
         Array.ForEach(names, name => transaction.Load(name, default));

@@ -43,7 +43,11 @@ internal readonly struct ShardEditor(ShardMap map)
 
         IndexCursor cursor = new(map, IndexNames.AllSpaces, "", shard.Header.Low, PageEntries);
         IndexItem? item = null;
-        for (long weight = 0; weight < map.Options.ShardWeight / 2 && (item = await cursor.NextAsync(token)) is not null;)
+
+        // Ascending keys all go to the end of the last shard. The fewer entries move, the shorter their writers wait.
+        long eighth = map.Options.ShardWeight / 8;
+        long GetTarget() => eighth * (item is not null && IndexNames.Compare(item.Key, key) < 0 ? 7 : 4);
+        for (long weight = 0; weight < GetTarget() && (item = await cursor.NextAsync(token)) is not null;)
         {
             weight += item.Usage.Weight;
         }

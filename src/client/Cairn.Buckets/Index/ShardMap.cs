@@ -22,7 +22,7 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
 
     public ShardEditor Editor => new(this);
 
-    public static void ReadUsage(ObjectOperation operation) => operation.GetOmapKeys(BucketUsage.Names);
+    public static void ReadUsage(ObjectOperation operation) => operation.GetOmapKeys(BucketUsage.Names).Stat();
 
     /// <summary>Returns the usage of a shard that was read with <see cref="ReadUsage"/>.</summary>
     public static BucketUsage GetUsage(IndexShard shard) => BucketUsage.Parse(shard.Steps[0], BucketUsage.Names);
@@ -141,13 +141,9 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
             (long objects, long bytes, _) = GetUsage(shard);
             ShardHint next =
                 new() { Id = id, Objects = objects, Bytes = bytes, Epoch = shard.Version.Epoch, Version = shard.Version.Number };
-            await UpdateHintAsync(
-                shard.Header.Low,
-                old => old?.Id == id
-                    && ((old.Objects, old.Bytes) == (objects, bytes) || new ObjectVersion(old.Epoch, old.Version) > shard.Version)
-                    ? old
-                    : next,
-                token);
+            bool IsCurrent(ShardHint? old) => old?.Id == id
+                && ((old.Objects, old.Bytes) == (objects, bytes) || new ObjectVersion(old.Epoch, old.Version) > shard.Version);
+            await UpdateHintAsync(shard.Header.Low, old => IsCurrent(old) ? old : next, token).SkipIfFullAsync();
         }
     }
 

@@ -38,7 +38,7 @@ internal static class S3Commands
             "setup", "Create the pools and the client for the S3 gateway, and its certificate for this host. Can be repeated.",
             Text("--data-pool POOL",
                 "Existing pool, which can be erasure-coded, for the data of new buckets. Initially a new pool s3-data."),
-            LocalPath("--out DIR", "Directory for the certificate. Default: the configured TLS directory."),
+            LocalPath("--output-dir DIR", "Directory for the certificate. Default: the configured TLS directory."),
             (cli, pool, directory) => cli.ShowAsync(cli.Admin.S3.SetUpAsync(pool, directory, cli.Token), static s =>
                 [$"new buckets store their index in pool {s.IndexPool}, and their data in pool {s.DataPool}",
                     $"the certificate of {s.Client} is in {s.TlsDirectory}"])),

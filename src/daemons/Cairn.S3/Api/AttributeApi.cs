@@ -96,7 +96,8 @@ internal static class AttributeApi
     public static async Task GetAttributesAsync(S3Call call)
     {
         ObjectRecord version = await GetAsync(call, "GetObject", AccessControlList.Read);
-        Require(call.IsNotDenied("GetObjectAttributes"), AccessDenied, "Access denied: s3:GetObjectAttributes is not allowed.");
+        string action = call.VersionId is null ? "GetObjectAttributes" : "GetObjectVersionAttributes";
+        Require(call.IsNotDenied(action), AccessDenied, $"Access denied: s3:{action} is not allowed.");
         await ObjectEncryption.GetKeyAsync(call, version.Encryption);
         Preconditions.Parse(call.Request).CheckExisting(version);
         XElement result = Element("GetObjectAttributesResponse");
@@ -146,6 +147,6 @@ internal static class AttributeApi
     /// <summary>Authorizes a change against the very version that it is applied to.</summary>
     private static async Task ModifyAsync(S3Call call, string action, string? permission, Action<ObjectRecord> change) =>
         call.SetVersion(await call.Bucket.ModifyAsync(
-            call.Key, call.VersionId, version =>
-                change(call.Authorize(call.Config, call.Key, call.VersionId, version, action, permission)), call.Token));
+            call.Key, call.VersionId, version => change(call.Authorize(call.Config, call.Key, call.VersionId, version, action, permission)),
+            call.Token));
 }

@@ -15,9 +15,8 @@ internal static class BucketApi
         Require(call.User is not null, AccessDenied, "An anonymous request cannot create a bucket.");
         Require(
             name.Length is >= 3 and <= 63 && !(name.Count('.') == 3 && IPAddress.TryParse(name, out _))
-                && name.Split('.').All(static label =>
-                label is [not '-', ..] and [.., not '-']
-                    && label.All(static c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c == '-')),
+            && name.Split('.').All(static label => label is [not '-', ..] and [.., not '-'])
+            && name.All(static c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c is '-' or '.'),
             InvalidBucketName, "A bucket name is 3 to 63 lowercase letters, digits, hyphens and dots, and is a valid host name.");
         BucketRecord bucket = new() { Name = name, Owner = call.User };
         bucket.Grants.Add(

@@ -112,7 +112,7 @@ internal sealed class CopyApi(S3Call call, Bucket bucket, string key, ObjectReco
         Func<Payload, Func<(string, ChecksumRecord)>, Task<T>> store)
     {
         Require(length <= ObjectAttributes.MaxPutBytes, InvalidRequest, "One request can copy 5 GiB. Use a multipart upload.");
-        await call.Bucket.CheckQuotaAsync(call.Key, length, call.Token);
+        await call.Bucket.LimitLengthAsync(call.Key, length, length, call.Token);
         using S3Checksum md5 = new("MD5"), checksum = new(algorithm ?? S3Checksum.Default);
         await using IAsyncEnumerator<ReadOnlyMemory<byte>> chunks =
             bucket.ReadAsync(await bucket.GetBlobsAsync(version.Content, call.Token), offset, length, cipherKey, call.Token)

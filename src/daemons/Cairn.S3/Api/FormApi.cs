@@ -37,6 +37,7 @@ internal static class FormApi
             ? TagSet.FromXml(ParseXml(Encoding.UTF8.GetBytes(tags), "Tagging"), TagSet.MaxForObject)
             : [];
         ObjectRecord attributes = await ObjectAttributes.FromRequestAsync(call);
+        max = max <= 1 << 20 ? max : await call.Bucket.LimitLengthAsync(call.Key, 0, max, call.Token);
         PipeReader reader = PipeReader.Create(file.Section.Body, new StreamPipeReaderOptions(bufferSize: 16 << 10));
         try
         {

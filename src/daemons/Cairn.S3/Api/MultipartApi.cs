@@ -49,9 +49,6 @@ internal static class MultipartApi
         long? number = TryParseNumber(call.Request.GetQuery("partNumber"));
         Require(number is >= 1 and <= MultipartUploads.MaxParts, InvalidArgument, "A part number is between 1 and 10,000.");
         ObjectRecord template = (AuthorizeWrite(call, await FindAsync(call)) ?? throw CreateNoSuchUpload()).Template;
-        Require(
-            call.Request[ObjectEncryption.Header] is null || template.Encryption is { MasterKey: not "" }, InvalidArgument,
-            "The upload was not started with SSE-S3.");
         return (template, (int)number, await ObjectEncryption.GetKeyAsync(call, template.Encryption));
     }
 
@@ -96,9 +93,8 @@ internal static class MultipartApi
         try
         {
             created = await call.KeepAliveAsync(call.Bucket.Uploads.CompleteAsync(
-                call.Key, id, (upload, parts) =>
-                    Assemble(call, upload.Template, parts, listed, etag), Preconditions.Parse(call.Request).CheckWrite,
-                call.Token));
+                call.Key, id, (upload, parts) => Assemble(call, upload.Template, parts, listed, etag),
+                Preconditions.Parse(call.Request).CheckWrite, call.Token));
         }
         catch (S3Exception e) when (e.Error == NoSuchUpload)
         {
@@ -141,9 +137,11 @@ internal static class MultipartApi
 
         // Otherwise one writer could put data into an object that another owns.
         Require(
-            upload is null || upload.Initiator == (call.User ?? Anonymous) || call.User == call.Config.Record.Owner,
-            AccessDenied,
+            upload is null || upload.Initiator == (call.User ?? Anonymous) || call.User == call.Config.Record.Owner, AccessDenied,
             "The upload belongs to another user.");
+        Require(
+            call.Request[ObjectEncryption.Header] is null || upload is null or { Template.Encryption.MasterKey: not "" }, InvalidArgument,
+            "The upload was not started with SSE-S3.");
         return upload;
     }
 

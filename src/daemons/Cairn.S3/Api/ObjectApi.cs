@@ -88,8 +88,8 @@ internal static class ObjectApi
         Require(length is not null || (call.Request["transfer-encoding"] ?? call.Request["content-length"]) is not null,
             MissingContentLength, "Content-Length is missing.");
         Require(!(length > ObjectAttributes.MaxPutBytes), EntityTooLarge, "One request can upload 5 GiB. Use a multipart upload.");
-        await (length > 1 << 20 ? call.Bucket.CheckQuotaAsync(call.Key, length.Value, call.Token) : Task.CompletedTask);
-        return length ?? ObjectAttributes.MaxPutBytes;
+        return length <= 1 << 20 ? length.Value
+            : await call.Bucket.LimitLengthAsync(call.Key, length ?? 0, length ?? ObjectAttributes.MaxPutBytes, call.Token);
     }
 
     public static async Task DeleteAsync(S3Call call)
@@ -101,7 +101,7 @@ internal static class ObjectApi
 
     public static async Task DeleteManyAsync(S3Call call)
     {
-        // Only a policy can decide key by key. Otherwise a stranger is refused before the document takes memory.
+        // Only a policy can decide key by key. Otherwise the request is refused before the document takes memory.
         Require(
             call.Config.Policy is not null || call.IsAllowed("DeleteObject", AccessControlList.Write), AccessDenied,
             "Access denied: s3:DeleteObject is not allowed.");

@@ -186,7 +186,7 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
             throw new S3Exception(RequestTimeout, "The document was not received in time.");
         }
 
-        await (Bucket?.RevalidateAsync(Token) ?? Task.CompletedTask);
+        await (Bucket?.RevalidateAsync(document.Length, Token) ?? Task.CompletedTask);
         return document.ToArray();
     }
 
@@ -260,8 +260,8 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
 
     private PolicyRequest CreatePolicyRequest(
         BucketConfig config, string action, string key, ObjectRecord? version, string? versionId = null) =>
-        new(User, action, key.Length == 0 ? config.Record.Name : $"{config.Record.Name}/{key}", name =>
-            GetPolicyValues(name, version, versionId));
+        new(User, action, key.Length == 0 ? config.Record.Name : $"{config.Record.Name}/{key}",
+            name => GetPolicyValues(name, version, versionId));
 
     private string[] GetPolicyValues(string key, ObjectRecord? version, string? versionId)
     {

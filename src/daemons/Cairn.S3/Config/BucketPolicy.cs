@@ -15,6 +15,23 @@ internal sealed class BucketPolicy
     private const int MaxLength = 20 << 10;
     private const string ResourcePrefix = "arn:aws:s3:::";
 
+    /// <summary>Includes actions that are not implemented, because common policies name them.</summary>
+    private static readonly string[] KnownActions =
+    [
+        .. """
+        +AccelerateConfiguration +AnalyticsConfiguration +BucketAcl +BucketCORS +BucketLogging +BucketNotification
+        +BucketObjectLockConfiguration +BucketOwnershipControls +BucketPolicy +BucketPublicAccessBlock +BucketRequestPayment +BucketTagging
+        +BucketVersioning +BucketWebsite +EncryptionConfiguration +IntelligentTieringConfiguration +InventoryConfiguration
+        +LifecycleConfiguration +MetricsConfiguration +Object +ObjectAcl +ObjectLegalHold +ObjectRetention +ObjectTagging +ObjectVersionAcl
+        +ObjectVersionTagging +ReplicationConfiguration AbortMultipartUpload BypassGovernanceRetention CreateBucket DeleteBucket
+        DeleteBucketPolicy DeleteBucketWebsite DeleteObject DeleteObjectTagging DeleteObjectVersion DeleteObjectVersionTagging
+        GetBucketLocation GetBucketPolicyStatus GetObjectAttributes GetObjectTorrent GetObjectVersion GetObjectVersionAttributes
+        GetObjectVersionForReplication GetObjectVersionTorrent ListAllMyBuckets ListBucket ListBucketMultipartUploads ListBucketVersions
+        ListMultipartUploadParts ObjectOwnerOverrideToBucketOwner ReplicateDelete ReplicateObject ReplicateTags RestoreObject
+        """.Split([' ', '\n'])
+            .SelectMany(static name => name is ['+', .. var noun] ? [$"s3:Get{noun}", $"s3:Put{noun}"] : (string[])[$"s3:{name}"]),
+    ];
+
     private readonly Statement[] _statements;
 
     public BucketPolicy(string json)
@@ -68,8 +85,8 @@ internal sealed class BucketPolicy
         Statement statement = new(
             effect == "Allow",
             ParseSelector(
-                json, "Principal", static e =>
-                    GetTexts(e.ValueKind == JsonValueKind.Object ? Allow(e, "AWS").GetProperty("AWS") : e).Select(ParsePrincipal)),
+                json, "Principal",
+                static e => GetTexts(e.ValueKind == JsonValueKind.Object ? Allow(e, "AWS").GetProperty("AWS") : e).Select(ParsePrincipal)),
             ParseSelector(json, "Action", GetTexts),
             ParseSelector(json, "Resource", GetTexts),
             json.TryGetProperty("Condition", out JsonElement conditions)
@@ -78,10 +95,14 @@ internal sealed class BucketPolicy
                 : []);
         Require(effect is "Allow" or "Deny", MalformedPolicy, "The effect must be Allow or Deny.");
         Require(!statement.IsAllow || !statement.Principals.IsNegated, MalformedPolicy, "NotPrincipal cannot be used with Allow.");
+
+        // A misspelled action, or a tag that is never available, would silently disable a Deny.
+        string? unknown = statement.Actions.Patterns.FirstOrDefault(static a => !KnownActions.Any(known => IsLike(known, a, true)));
+        Require(unknown is null, MalformedPolicy, $"The action {unknown} does not exist.");
         Require(
-            statement.Actions.Patterns.All(static a => a == "*" || a.StartsWith("s3:", StringComparison.OrdinalIgnoreCase)),
-            MalformedPolicy,
-            "An action must start with s3:.");
+            !statement.Conditions.Any(static c => c.NeedsExistingObject) || statement.Actions.IsNegated
+            || !statement.Actions.Patterns.Any(static a => a.ToLowerInvariant() is "s3:deleteobject" or "s3:deleteobjectversion"),
+            MalformedPolicy, "s3:ExistingObjectTag does not apply to deletions.");
         Require(statement.Resources.Patterns.All(static r => r == "*" || r.HasPrefix(ResourcePrefix)), MalformedPolicy,
             $"A resource must start with {ResourcePrefix}.");
         return statement;

@@ -10,10 +10,9 @@ internal sealed class PolicyCondition
     private static readonly string[] KnownKeys =
     [
         "aws:currenttime", "aws:epochtime", "aws:referer", "aws:securetransport", "aws:sourceip", "aws:useragent", "aws:userid",
-        "aws:username",
-        "s3:delimiter", "s3:existingobjecttag/*", "s3:if-match", "s3:if-none-match", "s3:max-keys", "s3:object-lock-legal-hold",
-        "s3:object-lock-mode", "s3:object-lock-retain-until-date", "s3:prefix", "s3:requestobjecttag/*", "s3:requestobjecttagkeys",
-        "s3:versionid", "s3:x-amz-*",
+        "aws:username", "s3:delimiter", "s3:existingobjecttag/*", "s3:if-match", "s3:if-none-match", "s3:max-keys",
+        "s3:object-lock-legal-hold", "s3:object-lock-mode", "s3:object-lock-retain-until-date", "s3:prefix", "s3:requestobjecttag/*",
+        "s3:requestobjecttagkeys", "s3:versionid", "s3:x-amz-*",
     ];
 
     private readonly string _key;
@@ -39,6 +38,8 @@ internal sealed class PolicyCondition
                 && values.All(value => Compare(value, value, "") is not null),
             MalformedPolicy, $"The operator {name} is not supported, or a value is invalid for it.");
     }
+
+    public bool NeedsExistingObject => _key.StartsWith("s3:ExistingObjectTag/", StringComparison.OrdinalIgnoreCase);
 
     /// <summary>Whether it admits only certain users or networks, which keeps a statement from being public.</summary>
     public bool IsRestrictive => !_isNegated && !_ifExists && _quantifier != "ForAllValues" && (_operator, _key.ToLowerInvariant()) switch

@@ -96,36 +96,41 @@ internal static class S3CommandLine
         {
             OperationTimeout = TimeSpan.FromSeconds(30), TlsDirectory = parsed.GetValue(Tls),
         };
+        await using CairnAdmin admin = new(cluster);
         S3Metrics metrics = new();
+        ProblemReporter problems =
+            new(admin.S3, S3MaintenanceLoop.GetInterval(parsed.GetValue(GarbageDelay), parsed.GetValue(Day)), time, logger);
         BucketOptions options = new()
         {
             GarbageDelay = parsed.GetValue(GarbageDelay), PendingTimeout = parsed.GetValue(Day),
             OnDeferred = (what, e) =>
             {
                 metrics.CountDeferred();
+                problems.Add(what, e);
                 logger.Deferred(what, e.Message);
             },
         };
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
-        await using CairnAdmin admin = new(cluster);
         BucketStore store = await BucketStore.OpenAsync(client, options, stopping);
         using MasterKeys keys = new(admin.Secrets, store.Catalog);
-        using S3Gateway gateway = new(store, keys, metrics, parsed.GetValue(Domains) ?? [], !parsed.GetValue(Quiet), time, logger);
-        await using WebApplication server = CreateServer(parsed, logger, time);
+        using S3Gateway gateway =
+            new(store, keys, metrics, problems, parsed.GetValue(Domains) ?? [], !parsed.GetValue(Quiet), time, logger);
+        ServerCertificate? certificate = parsed.GetValue(Certificate) is { } path ? new(path, parsed.GetValue(Key) ?? path, logger) : null;
+        await using WebApplication server = CreateServer(parsed, certificate, time);
         server.Run(gateway.ServeAsync);
         await server.StartAsync(stopping);
         server.Urls.ToList().ForEach(logger.Listening);
         await Task.WhenAll(
         [
             server.WaitForShutdownAsync(stopping),
+            problems.RunAsync(certificate, stopping),
             new S3MaintenanceLoop(store, options, (long)parsed.GetValue(Day).TotalMilliseconds, time, logger).RunAsync(stopping),
             .. (parsed.GetValue(Metrics) ?? []).Select(address => ServeMetricsAsync(address, metrics, time, logger, stopping)),
         ]);
     }
 
-    private static WebApplication CreateServer(ParseResult parsed, ILogger logger, TimeProvider time)
+    private static WebApplication CreateServer(ParseResult parsed, ServerCertificate? certificate, TimeProvider time)
     {
-        ServerCertificate? certificate = parsed.GetValue(Certificate) is { } path ? new(path, parsed.GetValue(Key) ?? path, logger) : null;
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
         DaemonHost.AddLogging(builder.Logging, time);
         builder.Services.AddSystemdNotifications();
@@ -143,12 +148,11 @@ internal static class S3CommandLine
             Array.ForEach(
                 parsed.GetValue(Http) is [_, ..] given ? given : certificate is null ? [new(IPAddress.Loopback, 7480)] : [],
                 kestrel.Listen);
-            Array.ForEach(
-                parsed.GetValue(Https) ?? [], address => kestrel.Listen(address, listen => listen.UseHttps(new TlsHandshakeCallbackOptions
+            TlsHandshakeCallbackOptions tls = new()
             {
-                OnConnection = _ =>
-                    ValueTask.FromResult(new SslServerAuthenticationOptions { ServerCertificateContext = certificate!.Get() }),
-            })));
+                OnConnection = _ => new(new SslServerAuthenticationOptions { ServerCertificateContext = certificate!.Get() }),
+            };
+            Array.ForEach(parsed.GetValue(Https) ?? [], address => kestrel.Listen(address, listen => listen.UseHttps(tls)));
         });
         WebApplication server = builder.Build();
         if (parsed.GetValue(Proxies) is [_, ..] proxies)

@@ -11,8 +11,8 @@ namespace Cairn.S3.Hosting;
 /// <summary>Serves requests. Its only state is caches, so any number of gateways can serve the same buckets.</summary>
 /// <param name="domains">The domains whose subdomains are buckets.</param>
 internal sealed class S3Gateway(
-    BucketStore store, MasterKeys masterKeys, S3Metrics metrics, string[] domains, bool logsAccess, TimeProvider time, ILogger logger)
-        : IDisposable
+    BucketStore store, MasterKeys masterKeys, S3Metrics metrics, ProblemReporter problems, string[] domains, bool logsAccess,
+    TimeProvider time, ILogger logger) : IDisposable
 {
     private readonly LogRateLimiter _failures = new();
     private readonly string _instance = RandomNumberGenerator.GetHexString(8);
@@ -33,8 +33,8 @@ internal sealed class S3Gateway(
     public async Task ServeAsync(HttpContext http)
     {
         long started = time.GetTimestamp();
-        string id = $"{_instance}{Interlocked.Increment(ref _requests):X8}", target =
-            http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
+        string id = $"{_instance}{Interlocked.Increment(ref _requests):X8}";
+        string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
         (S3Call? call, S3Exception? failure, string name) = (null, null, "-");
         metrics.Start();
         http.Response.Headers["x-amz-request-id"] = id;
@@ -79,8 +79,7 @@ internal sealed class S3Gateway(
                 logger.Access(
                     GetClientAddress(http), call?.User ?? "-", name, call is null ? "-" : EscapePath($"/{call.Request.Bucket}/{call.Key}"),
                     failure?.HttpStatus ?? http.Response.StatusCode, failure?.Error.ToString() ?? "-", call?.BytesReceived ?? 0,
-                    call?.BytesSent ?? 0,
-                    elapsed.TotalMilliseconds, id);
+                    call?.BytesSent ?? 0, elapsed.TotalMilliseconds, id);
             }
         }
     }
@@ -119,13 +118,14 @@ internal sealed class S3Gateway(
             NoSpaceException => new(InsufficientCapacity, "The cluster or its pool is full."),
             CairnException { IsTransient: true } or CairnException { MayBeApplied: true } =>
                 new(ServiceUnavailable, "The cluster did not respond in time. A write may still take effect."),
-            not CairnException and (IOException or OperationCanceledException) =>
+            not (CairnException or Google.Protobuf.InvalidProtocolBufferException) and (IOException or OperationCanceledException) =>
                 new(IncompleteBody, "The request ended before its body did."),
             _ => new(InternalError, "The request failed. The gateway's log has the reason."),
         };
         if (failure != e && failure.HttpStatus >= 500 && _failures.TryAcquire(time))
         {
             logger.RequestFailed(id, e is CairnException ? e.Message : e.ToString());
+            problems.Add("serve a request", e);
         }
 
         return failure;

@@ -12,16 +12,17 @@ internal sealed class S3MaintenanceLoop(BucketStore store, BucketOptions options
 
     private readonly BucketMaintenance _maintenance = new(store);
 
+    public static TimeSpan GetInterval(TimeSpan garbageDelay, TimeSpan day) =>
+        TimeSpan.FromMilliseconds(Math.Clamp(Math.Min(garbageDelay.TotalMilliseconds, day.TotalMilliseconds) / 4, 100, 300_000));
+
     public async Task RunAsync(CancellationToken stopping)
     {
-        using PeriodicTimer timer =
-            new(TimeSpan.FromMilliseconds(Math.Clamp(Math.Min(options.GarbageDelay.TotalMilliseconds, dayMs) / 4, 100, 300_000)), time);
+        using PeriodicTimer timer = new(GetInterval(options.GarbageDelay, TimeSpan.FromMilliseconds(dayMs)), time);
         do
         {
             try
             {
-                await using IObjectLock? held = await _maintenance.TryLockAsync(stopping);
-                await (held is null ? Task.CompletedTask : RunPassAsync(stopping));
+                await _maintenance.RunExclusivelyAsync(() => RunPassAsync(stopping), stopping);
             }
             catch (Exception e) when (!stopping.IsCancellationRequested)
             {

@@ -8,9 +8,9 @@ internal sealed class S3Metrics
     /// <summary>The names that RGW gives to operations.</summary>
     private static readonly Dictionary<string, string> Names = new()
     {
-        ["GetObject"] = "get_obj", ["PutObject"] = "put_obj", ["UploadPart"] = "put_obj", ["PostObject"] = "put_obj", ["CopyObject"] =
-            "copy_obj",
-        ["DeleteObject"] = "del_obj", ["ListObjects"] = "list_obj", ["ListBuckets"] = "list_buckets", ["DeleteBucket"] = "del_bucket",
+        ["GetObject"] = "get_obj", ["PutObject"] = "put_obj", ["UploadPart"] = "put_obj", ["PostObject"] = "put_obj",
+        ["CopyObject"] = "copy_obj", ["DeleteObject"] = "del_obj", ["ListObjects"] = "list_obj", ["ListBuckets"] = "list_buckets",
+        ["DeleteBucket"] = "del_bucket",
     };
 
     private readonly Dictionary<string, (long Count, long Bytes, double Seconds)> _operations =

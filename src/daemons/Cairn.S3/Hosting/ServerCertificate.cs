@@ -44,6 +44,13 @@ internal sealed class ServerCertificate
         }
     }
 
+    /// <returns>Null if the files are usable, and do not expire within a week.</returns>
+    public string? FindProblem(DateTimeOffset now)
+    {
+        DateTime expiry = Get().TargetCertificate.NotAfter.ToUniversalTime();
+        return _problem ?? (expiry < now.AddDays(7) ? $"the certificate in {_paths[0]} is valid only until {expiry:u}; replace it" : null);
+    }
+
     private void Load()
     {
         try

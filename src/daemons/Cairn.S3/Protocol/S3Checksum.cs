@@ -66,8 +66,8 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
                     : BinaryPrimitives.ReadUInt64BigEndian(part.Checksum.Span));
         }
 
-        return new() { Algorithm = algorithm, IsComposite = isComposite, Value =
-            ByteString.CopyFrom(isComposite ? composite.Finish() : ToBytes(crc, bits)) };
+        byte[] value = isComposite ? composite.Finish() : ToBytes(crc, bits);
+        return new() { Algorithm = algorithm, IsComposite = isComposite, Value = ByteString.CopyFrom(value) };
     }
 
     public void Append(ReadOnlySpan<byte> data)

@@ -70,8 +70,8 @@ internal sealed class SignatureV4 : RequestSignature
     public override ChunkSigner Verify(string secret)
     {
         byte[] key = _scope.Aggregate(
-            Encoding.UTF8.GetBytes($"AWS4{secret}"), static (previous, part) =>
-                HMACSHA256.HashData(previous, Encoding.UTF8.GetBytes(part)));
+            Encoding.UTF8.GetBytes($"AWS4{secret}"),
+            static (previous, part) => HMACSHA256.HashData(previous, Encoding.UTF8.GetBytes(part)));
         RequireMatch(_getSignedTexts(this).Any(text => AreEqual(Sign(key, text), _signature)));
         return new ChunkSigner(key, TimeAndScope, _signature);
     }
