@@ -42,6 +42,20 @@ storageClass:
   fsType: ext4
   reclaimPolicy: Delete
 
+# S3 gateways behind the Service cairn-s3. They authenticate as client.s3, with the key in the Secret cairn-s3.
+s3:
+  enabled: false
+  replicas: 2
+  serviceType: ClusterIP
+  # A Secret of the type kubernetes.io/tls, for HTTPS instead of HTTP. A renewed certificate is used without a restart.
+  tlsSecret: ""
+  # Further arguments of cairn-s3, such as --domain=s3.example.com.
+  options: []
+  # With cluster.enabled: the pool for the data of new buckets. It is created unless it exists.
+  dataPool: s3-data
+  resources:
+    requests: {cpu: 100m, memory: 300Mi}
+
 # Monitors and OSDs in pods. They use the network of their nodes.
 cluster:
   enabled: false

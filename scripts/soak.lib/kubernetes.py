@@ -148,7 +148,7 @@ def check_definitions():
     assert ours <= theirs, ours - theirs
     ok(f"all {len(ours)} definitions in csi.proto match the kubelet's")
     for values in ["-f", CHART / "examples/cluster-values.yaml"], []:
-        arguments = [CHART, "--set", "image=cairn,sidecars.registry=sidecars", *values]
+        arguments = [CHART, "--set", "image=cairn,sidecars.registry=sidecars,s3.enabled=true", *values]
         helm("lint", "--strict", *arguments)
         kubectl("apply", "--dry-run=server", "--validate=strict", "-f-", text=helm("template", *arguments))
     ok("the chart passes helm lint and a server-side dry run in both modes")
@@ -404,13 +404,51 @@ def check_cluster():
     ok("after uninstalling and installing again, the database has every row")
 
 
+def check_s3():
+    def create_certificate(name):
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", D / "s3.key", "-out", D / "s3.crt",
+                        "-subj", f"/CN={name}"], check=True, capture_output=True)
+        kubectl("apply", "-f-", text=kubectl("create", "secret", "tls", "server", f"--cert={D}/s3.crt", f"--key={D}/s3.key",
+                                             "--dry-run=client", "-oyaml"))
+
+    def curl(pod, path, *arguments):
+        return kube("in", "curl", "-fksS", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3",
+                    "-Hx-amz-content-sha256:UNSIGNED-PAYLOAD", f"-u{key['access_key']}:{key['secret_key']}", *arguments,
+                    f"https://{pod['status']['podIP']}:7480/{path}")
+    for node in 1, 2:
+        kube("on", node, "mkdir", "/var/lib/s3")
+    create_certificate("first")
+    values = VALUES | {"s3": {"enabled": True, "tlsSecret": "server", "resources": {"requests": None}}, "cluster": {
+        "enabled": True, "monitors": [{"node": "n1", "address": "10.99.0.1"}], "replicas": 2,
+        "disks": {node: [{"path": "/var/lib/s3", "size": "4GiB"}] for node in ("n1", "n2")},
+        "monResources": {"requests": None}, "osdResources": {"requests": None}}}
+    install(values, "--wait", "--wait-for-jobs", "--timeout=15m")
+    key = json.loads(kubectl("exec", "deploy/cairn-tools", "--", "cairn", "s3", "user", "create", "alice", "-fjson"))
+    first, second = get("pods", "-lapp=cairn-s3")
+    curl(first, "bucket", "-XPUT")
+    curl(first, "bucket/key", "-XPUT", "-d", "x" * 9999)
+    install(values, "--wait", "--wait-for-jobs", "--timeout=15m", "--no-hooks")
+    assert curl(second, "bucket/key") == "x" * 9999
+    assert "ceph_rgw_req" in kube("in", "curl", "-s", "--noproxy", "*", f"{first['status']['podIP']}:9284/metrics")
+    assert len(get("endpointslices", "-lkubernetes.io/service-name=cairn-s3")[0]["endpoints"]) == 2
+    create_certificate("second")
+    wait("the new certificate is used", lambda: "second" in curl(first, "", "-w%{certs}"))
+    ok("two S3 gateways serve the same bucket over HTTPS, also after an upgrade and with a renewed certificate")
+
+
+def uninstall():
+    helm("uninstall", "cairn", "--ignore-not-found")
+    kubectl("delete", "configmap/cairn-cluster", "secret/cairn-controller", "secret/cairn-admin", "secret/cairn-host", "--ignore-not-found")
+    wait("all pods have stopped", lambda: not get("pods"))
+
+
 def run(parts):
     kube("up")
     for node in 1, 2:
         kube("node", node)
     check_definitions()
     Sidecars().start()
-    if parts - {"cluster"}:
+    if parts - {"cluster", "s3"}:
         install_driver()
         if "failover" in parts:
             check_failover()
@@ -419,15 +457,14 @@ def run(parts):
         remove_workloads("db")
         if "guest" in parts:
             check_guest()
-    if "cluster" in parts:
-        helm("uninstall", "cairn", "--ignore-not-found")
-        kubectl("delete", "configmap/cairn-cluster", "secret/cairn-controller", "--ignore-not-found")
-        wait("all pods have stopped", lambda: not get("pods"))
-        check_cluster()
+    for part, check in ("s3", check_s3), ("cluster", check_cluster):
+        if part in parts:
+            uninstall()
+            check()
 
 
 def main():
-    parts = ["failover", "features", "guest", "cluster"]
+    parts = ["failover", "features", "guest", "s3", "cluster"]
     parser = argparse.ArgumentParser(prog="scripts/soak kubernetes")
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"any of {', '.join(parts)} (default: all)")
     parser.add_argument("--keep", action="store_true", help="leave the cluster running")

@@ -8,7 +8,10 @@ kind: Role
 metadata: {name: cairn-bootstrap}
 rules:
   - {apiGroups: [""], resources: [secrets, configmaps], verbs: [create]}
-  - {apiGroups: [""], resources: [secrets], resourceNames: [cairn-admin, cairn-host, cairn-controller, cairn-recovery-key], verbs: [get]}
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [cairn-admin, cairn-host, cairn-controller, cairn-recovery-key, cairn-s3]
+    verbs: [get]
   - {apiGroups: [""], resources: [secrets], resourceNames: [cairn-admin], verbs: [update]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [cairn-cluster], verbs: [get, update]}
 ---
@@ -37,6 +40,7 @@ spec:
             - {name: NAMESPACE, value: {{ quote .Release.Namespace }}}
             - {name: CONTROLLER, value: {{ quote .Values.driver.controllerId }}}
             - {name: POOLS, value: {{ join " " .Values.driver.pools | quote }}}
+            - {name: S3_POOL, value: "{{ if .Values.s3.enabled }}{{ .Values.s3.dataPool }}{{ end }}"}
             - {name: REPLICAS, value: {{ quote .Values.cluster.replicas }}}
             - {name: ENCRYPT, value: "{{ eq (toString .Values.cluster.encrypt) "true" }}"}
             - {name: MONITORS, value: "{{ range .Values.cluster.monitors }}{{ replace "." "-" .node }}={{ .address }} {{ end }}"}
