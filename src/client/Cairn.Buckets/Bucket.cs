@@ -1,3 +1,4 @@
+using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Data;
 using Cairn.Buckets.Index;
 
@@ -24,10 +25,18 @@ public sealed class Bucket
     private readonly UserRecord? _owner;
     private readonly long _opened;
 
-    internal Bucket(BucketStore store, BucketRecord record, UserRecord? owner, BucketIndex index, BlobStore blobs) =>
-        (Store, Record, _owner, Index, Blobs, _opened) = (store, record, owner, index, blobs, store.Time.GetTimestamp());
+    internal Bucket(BucketStore store, BucketRecord record, UserRecord? owner, ShardMap map, BlobStore blobs)
+    {
+        (Store, Record, _owner, Blobs, _opened) = (store, record, owner, blobs, store.Time.GetTimestamp());
+        Index = new(
+            map, store.Time, token => store.Catalog.UpdateBucketAsync(record, static b => b.Removal = "", token),
+            (record.Quota ?? owner?.Quota) is null ? null : AccountAsync);
+    }
 
     public BucketRecord Record { get; }
+
+    /// <summary>The ID and the record of the access key that the request has used, which must still be valid when it commits.</summary>
+    public (string Id, AccessKeyRecord Record)? AccessKey { get; set; }
 
     public MultipartUploads Uploads => new(this);
 
@@ -38,6 +47,11 @@ public sealed class Bucket
     internal BucketIndex Index { get; }
 
     internal BlobStore Blobs { get; }
+
+    /// <summary>The nearest quota on the size. It also limits the data that belongs to no object.</summary>
+    private (string? Account, long Bytes) SizeQuota => Record.Quota is { HasMaxBytes: true } own ? ($"data/{Record.Id}", own.MaxBytes)
+        : _owner?.Quota is { HasMaxBytes: true } shared ? ($"data/user/{_owner.Name}", shared.MaxBytes)
+        : (null, long.MaxValue);
 
     /// <summary>Gets a version, which can be a delete marker.</summary>
     /// <param name="versionId">Null for the latest.</param>
@@ -144,10 +158,17 @@ public sealed class Bucket
     {
         if (bytes > Store.Options.InlineBytes || Store.Time.GetElapsedTime(_opened) > ConfigLifetime)
         {
-            BucketRecord? current = await (await Store.Catalog.GetViewAsync()).FindBucketAsync(Record.Name, token);
+            S3CatalogView view = await Store.Catalog.GetViewAsync();
+            if ((await view.FindUserAsync(Record.Owner, token))?.IsSuspended == true || (AccessKey is var (id, key)
+                && (!key.Equals(await view.FindKeyAsync(id, token)) || (await view.FindUserAsync(key.User, token))?.IsSuspended != false)))
+            {
+                throw new S3Exception(S3Error.AccessDenied, "The access key was removed, or a user was suspended, during the request.");
+            }
+
+            BucketRecord? current = await view.FindBucketAsync(Record.Name, token);
             if (current?.Id != Record.Id)
             {
-                throw Catalog.S3Catalog.CreateNoSuchBucket(Record.Name);
+                throw S3Catalog.CreateNoSuchBucket(Record.Name);
             }
 
             if (current.Versioning != Record.Versioning || !current.Grants.Equals(Record.Grants)
@@ -156,6 +177,16 @@ public sealed class Bucket
                 throw new S3Exception(S3Error.SlowDown, "The configuration of the bucket changed during the request. Send it again.");
             }
         }
+    }
+
+    /// <summary>Applies the quotas before any data is received.</summary>
+    /// <returns>The most that an upload can have.</returns>
+    public async Task<long> LimitLengthAsync(string key, long minLength, long maxLength, CancellationToken token)
+    {
+        long room = Math.Max((await Store.GetHeadroomAsync(Record, _owner, token)).Bytes, 0);
+        room += maxLength <= room ? 0 : (await FindAsync(key, VersionRules.NullId, token))?.Size ?? 0;
+        CheckQuota(new(0, room), 0, minLength);
+        return Math.Min(room, maxLength);
     }
 
     internal async Task<Content> ReadManifestAsync(Blob manifest, CancellationToken token)
@@ -178,7 +209,7 @@ public sealed class Bucket
         // Other commits of this process may not be in the published usage yet.
         BucketUsage own = new(1, bytes);
         string? account = _owner?.Quota is not null ? $"user/{_owner.Name}" : Record.Quota is null ? null : Record.Id;
-        BucketUsage others = Store.Reserve(account, own);
+        BucketUsage others = Store.Ledger.Reserve(account, own);
         try
         {
             BucketUsage headroom = await Store.GetHeadroomAsync(Record, _owner, token) - others;
@@ -199,7 +230,7 @@ public sealed class Bucket
         }
         finally
         {
-            Store.Reserve(account, default(BucketUsage) - own);
+            Store.Ledger.Reserve(account, default(BucketUsage) - own);
         }
     }
 
@@ -218,6 +249,22 @@ public sealed class Bucket
             return await CommitAsync(key, names, blob.Size, entries => decide(entries, blob), token);
         }
 
+        (string? account, long limit) = SizeQuota;
+        try
+        {
+            return Store.Ledger.Reserve(account, new(0, payload.MaxLength)).Bytes > limit
+                ? throw new S3Exception(S3Error.SlowDown, "The uploads in progress exceed the quota.")
+                : await StorePiecesAsync(key, payload, blob, names, decide, token);
+        }
+        finally
+        {
+            Store.Ledger.Reserve(account, new(0, -payload.MaxLength));
+        }
+    }
+
+    private async Task<T> StorePiecesAsync<T>(
+        string key, Payload payload, Blob blob, string[] names, Func<KeyTransaction, Blob, T> decide, CancellationToken token)
+    {
         string[] pending = [IndexNames.Format(Space.Garbage, key, blob.Id)];
         await Index.RunAsync(key, pending, entries => SetGarbage(entries, blob, isPending: true), token);
         bool isCommitting = false;
@@ -242,7 +289,7 @@ public sealed class Bucket
         catch (Exception e) when (!isCommitting || e is S3Exception or NoSpaceException)
         {
             // After a timeout, a piece may still arrive. The garbage collector's delay covers that.
-            bool isQuiet = e is not (CairnException { MayBeApplied: true } or OperationCanceledException);
+            bool isQuiet = e is not CairnException { MayBeApplied: true };
             await Index.DeferOnFailureAsync("remove the data of a failed upload", async none =>
             {
                 await (isQuiet ? Blobs.RemoveAsync(blob, none) : Task.CompletedTask);
@@ -261,14 +308,16 @@ public sealed class Bucket
         }
     }
 
-    /// <summary>Applies the quotas before any data is received.</summary>
-    /// <returns>The most that an upload can have.</returns>
-    public async Task<long> LimitLengthAsync(string key, long minLength, long maxLength, CancellationToken token)
+    private async Task AccountAsync(string shard, string key, KeyTransaction committed)
     {
-        long room = Math.Max((await Store.GetHeadroomAsync(Record, _owner, token)).Bytes, 0);
-        room += maxLength <= room ? 0 : (await FindAsync(key, VersionRules.NullId, token))?.Size ?? 0;
-        CheckQuota(new(0, room), 0, minLength);
-        return Math.Min(room, maxLength);
+        await (committed.Delta is { Objects: 0, Bytes: 0 } ? Task.CompletedTask : Index.Map.PublishAsync(shard, default));
+        foreach ((string id, GarbageRecord garbage, long bytes) in committed.Discarded)
+        {
+            if (SizeQuota is ({ } account, long limit) && !Store.Ledger.TryKeepGarbage(account, bytes, limit))
+            {
+                await BucketMaintenance.CollectAsync(this, key, id, garbage, default);
+            }
+        }
     }
 
     private static void CheckQuota(BucketUsage headroom, long objects, long bytes)

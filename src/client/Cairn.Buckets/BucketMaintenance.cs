@@ -75,16 +75,14 @@ public sealed class BucketMaintenance(BucketStore store)
         }
     }
 
-    private static bool IsOlder(long sinceMs, long nowMs, TimeSpan age) => nowMs - sinceMs >= age.TotalMilliseconds;
-
-    private static async Task CollectAsync(Bucket bucket, IndexItem item, CancellationToken token)
+    internal static async Task CollectAsync(Bucket bucket, string key, string id, GarbageRecord found, CancellationToken token)
     {
-        string[] names = [IndexNames.Format(Space.Garbage, item.Key, item.Suffix)];
-        GarbageRecord garbage = item.Entry.Garbage.Clone();
+        string[] names = [IndexNames.Format(Space.Garbage, key, id)];
+        GarbageRecord garbage = found.Clone();
         garbage.IsPending = false;
 
         // This is what makes the commit of a writer that is only slow fail.
-        if (item.Entry.Garbage.IsPending && !await ReplaceAsync(item.Entry.Garbage, new() { Garbage = garbage }))
+        if (found.IsPending && !await ReplaceAsync(found, new() { Garbage = garbage }))
         {
             return;
         }
@@ -94,9 +92,9 @@ public sealed class BucketMaintenance(BucketStore store)
         {
             content = content.Manifest is null ? content : await bucket.ReadManifestAsync(content.Manifest, token);
         }
-        catch (ObjectNotFoundException)
+        catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
         {
-            // An earlier attempt has removed all parts, and begun to remove the manifest.
+            // An earlier attempt has removed all parts, and begun to remove the manifest. Or the pool is gone.
         }
 
         foreach (Blob blob in content.Blobs.Append(garbage.Content.Manifest).OfType<Blob>())
@@ -107,19 +105,23 @@ public sealed class BucketMaintenance(BucketStore store)
         await ReplaceAsync(garbage, null);
 
         Task<bool> ReplaceAsync(GarbageRecord expected, IndexEntry? next) => bucket.Index.ForCleanup.RunAsync(
-            item.Key, names,
+            key, names,
             entries =>
             {
-                bool isUnchanged = expected.Equals(entries.Get(Space.Garbage, item.Suffix)?.Garbage);
+                bool isUnchanged = expected.Equals(entries.Get(Space.Garbage, id)?.Garbage);
                 if (isUnchanged)
                 {
-                    entries.Set(Space.Garbage, item.Suffix, next);
+                    entries.Set(Space.Garbage, id, next);
                 }
 
                 return isUnchanged;
             },
             token);
     }
+
+    /// <summary>A time far in the future comes from a wrong clock, and would keep the garbage for years.</summary>
+    private bool IsOlder(long sinceMs, long nowMs, TimeSpan age) =>
+        nowMs - sinceMs >= age.TotalMilliseconds || sinceMs - store.NowMs > TimeSpan.MillisecondsPerDay;
 
     private async Task TryAsync(BucketRecord record, Func<Bucket, Task> work)
     {
@@ -157,7 +159,17 @@ public sealed class BucketMaintenance(BucketStore store)
 
             if (item is null || due.Count == Concurrency)
             {
-                await Task.WhenAll(due.Select(next => CollectAsync(bucket, next, token)));
+                await Task.WhenAll(due.Select(async next =>
+                {
+                    try
+                    {
+                        await CollectAsync(bucket, next.Key, next.Suffix, next.Entry.Garbage, token);
+                    }
+                    catch (CairnException e) when (e.Status == CairnStatus.IoError)
+                    {
+                        store.Options.OnDeferred($"collect garbage in the bucket '{bucket.Record.Name}'", e);
+                    }
+                }));
                 due.Clear();
             }
         }

@@ -8,6 +8,9 @@ public sealed record BucketOptions
     /// <summary>Returns 32 random hexadecimal digits.</summary>
     public Func<string> NewId { get; init; } = static () => RandomNumberGenerator.GetHexString(32, lowercase: true);
 
+    /// <summary>Returns the milliseconds since the Unix epoch. If null, the client's clock is used.</summary>
+    public Func<long>? GetNowMs { get; init; }
+
     /// <summary>Receives the failures of work that no request depends on. Maintenance repeats such work.</summary>
     public Action<string, Exception> OnDeferred { get; init; } = static (_, _) => { };
 

@@ -17,19 +17,20 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     private readonly BoundedCache<ShardMap> _maps = new(1024);
     private readonly BoundedCache<Tuple<long, Dictionary<string, BucketUsage>>> _userUsage = new(256);
     private readonly BufferBudget _buffers = new(options.LargeBuffers);
-    private readonly Dictionary<string, BucketUsage> _committing = [];
 
     public S3Catalog Catalog { get; } = new(pool);
 
     public UserDirectory Users => new(Catalog);
 
-    public long NowMs => client.Time.GetUtcNow().ToUnixTimeMilliseconds();
+    public long NowMs => options.GetNowMs?.Invoke() ?? client.Time.GetUtcNow().ToUnixTimeMilliseconds();
 
     internal BucketOptions Options => options;
 
     internal PoolContext Pool => pool;
 
     internal TimeProvider Time => client.Time;
+
+    internal QuotaLedger Ledger { get; } = new(client.Time, options.GarbageDelay);
 
     /// <summary>A manifest has up to 1 MB, and is needed for each range that a client reads.</summary>
     internal BoundedCache<Content> Manifests { get; } = new(16);
@@ -56,11 +57,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     /// <summary>Opens a bucket for one request.</summary>
     /// <param name="owner">The bucket's owner, if its quota applies.</param>
     public Bucket Open(BucketRecord record, UserRecord? owner = null) => new(
-        this, record, owner,
-        new BucketIndex(
-            GetMap(record), client.Time, token => Catalog.UpdateBucketAsync(record, static b => b.Removal = "", token),
-            publishesUsage: (record.Quota ?? owner?.Quota) is not null),
-        new BlobStore(client.OpenPool(record.DataPool).WithNamespace(Name), record, _buffers));
+        this, record, owner, GetMap(record),
+        new BlobStore(new(() => client.OpenPool(record.DataPool).WithNamespace(Name)), record, _buffers));
 
     /// <param name="template">The name, the owner and the configuration.</param>
     public async Task<BucketRecord> CreateAsync(BucketRecord template, CancellationToken token)
@@ -73,6 +71,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
             async transaction =>
             {
                 bucket.DataPool = (await transaction.GetAsync<SettingsRecord>(S3Catalog.Settings))!.DataPool;
+                client.OpenPool(bucket.DataPool); // Fails if the pool has been removed.
                 transaction.Set(S3Catalog.Orphans + bucket.Id, new OrphanRecord { Bucket = bucket, IsPending = true });
                 return await CheckCreationAsync(transaction, bucket);
             },
@@ -130,22 +129,6 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
                     return current.Removal == id;
                 },
                 token);
-        }
-    }
-
-    /// <summary>Adds to the usage that this process is committing under a quota, and returns the previous sum.</summary>
-    internal BucketUsage Reserve(string? account, BucketUsage change)
-    {
-        if (account is null)
-        {
-            return default;
-        }
-
-        lock (_committing)
-        {
-            _committing.Remove(account, out BucketUsage before);
-            _ = before + change == default || _committing.TryAdd(account, before + change);
-            return before;
         }
     }
 

@@ -49,7 +49,7 @@ public readonly struct MultipartUploads(Bucket bucket)
                 PartRecord part =
                     new() { Blob = blob.Clone(), Etag = etag, ModifiedMs = store.NowMs, ChecksumAlgorithm = checksum.Algorithm };
                 (part.Blob.PartNumber, part.Blob.Checksum) = (number, checksum.Value);
-                entries.Discard(GetContent(entries.Get(Space.Part, suffix)), store.NowMs);
+                Discard(entries, entries.Get(Space.Part, suffix), store.NowMs);
                 entries.Set(Space.Part, suffix, new() { Part = part });
                 entries.Set(Space.Upload, id, new() { Upload = upload });
                 return part;
@@ -127,7 +127,7 @@ public readonly struct MultipartUploads(Bucket bucket)
                     foreach (int number in numbers)
                     {
                         bool isKept = number / 8 < kept.Length && (kept[number / 8] & (1 << (number % 8))) != 0;
-                        entries.Discard(isKept ? null : GetContent(entries.Get(Space.Part, GetSuffix(id, number))), store.NowMs);
+                        Discard(entries, isKept ? null : entries.Get(Space.Part, GetSuffix(id, number)), store.NowMs);
                         entries.Set(Space.Part, GetSuffix(id, number), null);
                     }
 
@@ -151,7 +151,8 @@ public readonly struct MultipartUploads(Bucket bucket)
     private static S3Exception CreateNoSuchUpload() =>
         new(S3Error.NoSuchUpload, "The upload does not exist. It may have been completed or aborted.");
 
-    private static Content? GetContent(IndexEntry? part) => part is null ? null : new() { Blobs = { part.Part.Blob } };
+    private static void Discard(KeyTransaction entries, IndexEntry? part, long nowMs) =>
+        entries.Discard(part is null ? null : new() { Blobs = { part.Part.Blob } }, part?.Part.Blob.Size ?? 0, nowMs);
 
     private static UploadRecord? FindOpen(KeyTransaction entries, string id) =>
         entries.Get(Space.Upload, id)?.Upload is { IsFinished: false } upload ? upload : null;

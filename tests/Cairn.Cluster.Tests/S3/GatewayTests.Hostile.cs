@@ -76,6 +76,36 @@ public sealed partial class GatewayTests
         Assert.Equal("EntityTooLarge", await SendAsync("PUT", "k", new ByteArrayContent(new byte[2000]), "transfer-encoding: chunked"));
     }
 
+    [Fact]
+    public async Task Overwriting_a_key_does_not_leave_more_garbage_than_the_quota()
+    {
+        await s3.Cluster.CairnAsync("s3", "quota", "bucket", _bucket, "--max-size", "12000");
+        for (int i = 0; i < 10; i++)
+        {
+            await PutAsync("k", $"{i}".PadRight(5000));
+        }
+
+        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        Assert.Equal(3, (await ListPiecesAsync(cluster)).Length);
+        Assert.Equal(9, await ReadValueAsync(_clients[1], "k"));
+    }
+
+    [Theory]
+    [InlineData("mallory", "user suspend mallory")]
+    [InlineData("trudy", "key rm trudy KEY")]
+    public async Task A_slow_upload_does_not_commit_after_its_user_has_lost_access(string name, string command)
+    {
+        await AllowAnyoneAsync();
+        Amazon.Runtime.AWSCredentials user = await GatewayProcess.CreateUserAsync(s3.Cluster, name);
+        using AmazonS3Client client = s3.Gateways[0].Connect(user);
+        Uri url = new(await client.GetPreSignedURLAsync(
+            new() { BucketName = _bucket, Key = "k", Verb = HttpVerb.PUT, Expires = DateTime.UtcNow.AddDays(1) }));
+        string[] arguments = ["s3", .. command.Replace("KEY", (await user.GetCredentialsAsync()).AccessKey).Split(' ')];
+        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+
+        Assert.Equal("AccessDenied", await PutWithPauseAsync(cluster, () => s3.Cluster.CairnAsync(arguments), url.PathAndQuery));
+    }
+
     private static string GetField(string xml, string name) => XElement.Parse(xml).Elements().Single(e => e.Name.LocalName == name).Value;
 
     /// <param name="denied">The members of a statement that denies something to everyone.</param>
@@ -98,11 +128,11 @@ public sealed partial class GatewayTests
     }
 
     /// <summary>Stops sending a body once its first piece has been stored, and ends it after some other work.</summary>
-    private async Task<string> PutWithPauseAsync(CairnClient cluster, Func<Task> meanwhile)
+    private async Task<string> PutWithPauseAsync(CairnClient cluster, Func<Task> meanwhile, string path = "k")
     {
         Pipe body = new(new PipeOptions(pauseWriterThreshold: 0));
         await body.Writer.WriteAsync(new byte[3 << 19]);
-        Task<string> put = SendAsync("PUT", "k", new StreamContent(body.Reader.AsStream()));
+        Task<string> put = SendAsync("PUT", path, new StreamContent(body.Reader.AsStream()));
         await Hang.UntilAsync(async () => await ListPiecesAsync(cluster) is not []);
         await meanwhile();
         await body.Writer.CompleteAsync();

@@ -44,9 +44,11 @@ public sealed class AuthAdmin
     /// <param name="configFile">The configuration file, which is created if it does not exist.</param>
     /// <exception cref="AdminException">The token is invalid or used, or the file belongs to another cluster.</exception>
     /// <param name="expected">If not null, a token for any other entity is refused and remains unused.</param>
+    /// <param name="outputDirectory">The directory for the key and the certificates, or null for the configured one.</param>
     public static Task<JoinResult> JoinAsync(
-        string token, string configFile, string? expected = null, CancellationToken cancellationToken = default) =>
-        JoinTokens.JoinAsync(token, configFile, expected, cancellationToken);
+        string token, string configFile, string? expected = null, string? outputDirectory = null,
+        CancellationToken cancellationToken = default) =>
+        JoinTokens.JoinAsync(token, configFile, expected, outputDirectory, cancellationToken);
 
     /// <summary>Creates a single-use token that <see cref="JoinAsync"/> exchanges for a certificate on another host.</summary>
     public async Task<JoinToken> CreateTokenAsync(CertificateRequest request, TimeSpan lifetime, CancellationToken cancellationToken =

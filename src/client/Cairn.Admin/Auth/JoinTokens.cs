@@ -72,7 +72,8 @@ internal static class JoinTokens
         return monitors.SubmitAsync(new() { AuthRevokeOne = revoke }, cancellationToken);
     }
 
-    public static async Task<JoinResult> JoinAsync(string text, string configFile, string? expected, CancellationToken cancellationToken)
+    public static async Task<JoinResult> JoinAsync(
+        string text, string configFile, string? expected, string? directory, CancellationToken cancellationToken)
     {
         Token token = ParseToken(text);
         EntityName entity = GetEntity(token.Claim);
@@ -98,8 +99,8 @@ internal static class JoinTokens
                 $"{path} belongs to cluster {config.Fsid}, but the token is for cluster {fsid}; use --conf to specify another file");
         }
 
-        List<EntityName> redeemed = await RedeemAsync(token, config.TlsDirectory, TimeProvider.System, cancellationToken);
-        return new JoinResult($"{config.Entity}", config.TlsDirectory, [.. redeemed.SkipLast(1).Select(static e => $"{e}")]);
+        List<EntityName> redeemed = await RedeemAsync(token, directory ??= config.TlsDirectory, TimeProvider.System, cancellationToken);
+        return new JoinResult($"{config.Entity}", directory, [.. redeemed.SkipLast(1).Select(static e => $"{e}")]);
     }
 
     /// <summary>Redeems a token, and writes the keys, their certificates and ca.crt to the directory.</summary>

@@ -7,6 +7,9 @@ using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
 using Cairn.Client;
 using Cairn.Common;
+using Cairn.Messaging;
+using Cairn.Security;
+using Grpc.Core;
 
 namespace Cairn.Admin.S3;
 
@@ -30,13 +33,24 @@ public sealed class S3Admin
     {
         CairnClient client = await _monitors.GetClientAsync(cancellationToken);
         PoolContext? data = dataPool is null ? null : await client.OpenPoolAsync(dataPool, cancellationToken);
-        BucketStore store = new(client, await OpenOrCreateAsync(client, BucketStore.Name, cancellationToken), new());
-        long current = await store.Catalog.InitializeAsync(cancellationToken);
-        data ??= current != 0 ? client.OpenPool(current) : await OpenOrCreateAsync(client, DefaultDataPool, cancellationToken);
-
-        // Older buckets may be in other pools.
         AuthAdmin auth = new(_monitors);
         ClientInfo? existing = (await auth.ListClientsAsync(cancellationToken)).FirstOrDefault(static info => info.Entity == Client);
+        if (existing is not null
+            && !(await _monitors.GetMapAsync(cancellationToken)).Pools.Values.Any(static pool => pool.Name == BucketStore.Name))
+        {
+            throw new AdminException(
+                ErrorCode.PoolNotFound,
+                $"{Client} exists, but the pool s3 with its users and buckets does not; if it was renamed, run "
+                + "'cairn pool rename NAME s3', and to start without any buckets, run 'cairn pool create s3'");
+        }
+
+        BucketStore store = new(client, await OpenOrCreateAsync(client, BucketStore.Name, cancellationToken), new());
+        long current = await store.Catalog.InitializeAsync(cancellationToken);
+        data ??= current == 0 ? await OpenOrCreateAsync(client, DefaultDataPool, cancellationToken)
+            : (await _monitors.GetMapAsync(cancellationToken)).Pools.ContainsKey(current) ? client.OpenPool(current)
+            : throw new AdminException(ErrorCode.PoolNotFound, "the data pool has been removed; choose another with --data-pool");
+
+        // Older buckets may be in other pools.
         HashSet<long> used = await store.Catalog.ListBucketsAsync(cancellationToken).Select(static bucket => bucket.DataPool)
             .Append(data.PoolId).ToHashSetAsync(null, cancellationToken);
         IEnumerable<string> grants = (await _monitors.GetMapAsync(cancellationToken)).Pools.Values.Where(pool => used.Contains(pool.Id))
@@ -46,11 +60,16 @@ public sealed class S3Admin
             string.Join(", ", grants.Union((existing?.Osd ?? "").Split(", ", StringSplitOptions.RemoveEmptyEntries))));
         await (existing is null ? auth.AddClientAsync(Client, caps, cancellationToken)
             : auth.SetCapabilitiesAsync(Client, caps, cancellationToken: cancellationToken));
-        await store.Catalog.ConfigureAsync(settings => settings.DataPool = data.PoolId, cancellationToken);
+
+        // The key for SSE-S3 is a secret of the client, so a new client has none.
+        await store.Catalog.ConfigureAsync(
+            settings => (settings.DataPool, settings.MasterKey) = (data.PoolId, existing is null ? "" : settings.MasterKey),
+            cancellationToken);
         IssuedCertificate issued = await auth.IssueAsync(
             new CertificateRequest(EntityName.Parse(Client), [], KeepOld: true),
             new IssueOptions(auth.TlsDirectory, tlsDirectory, IfNeeded: true),
             cancellationToken);
+        PemFile.WriteTrustedCas(issued.TlsDirectory, TrustedCas.Read(auth.TlsDirectory));
         return new(BucketStore.Name, data.PoolName, Client, issued.TlsDirectory);
     }
 
@@ -161,6 +180,22 @@ public sealed class S3Admin
             return uploads;
         },
         cancellationToken);
+
+    /// <summary>Returns the present time on the clock of each monitor that answers within three seconds.</summary>
+    public async Task<IReadOnlyList<DateTimeOffset>> GetMonitorTimesAsync(CancellationToken cancellationToken = default)
+    {
+        TimeProvider time = _monitors.Time;
+        CallOptions call = new(deadline: time.GetDeadline(TimeSpan.FromSeconds(3)), cancellationToken: cancellationToken);
+        Task<(long Ms, long At)>[] probes =
+            [.. _monitors.Clients.Select(async monitor => ((await monitor.ProbeAsync(new(), call)).UnixMs, time.GetTimestamp()))];
+        await Task.WhenAll((Task[])probes).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cancellationToken.ThrowIfCancellationRequested();
+        return
+        [
+            .. (await Task.WhenAll(probes.Where(static probe => probe.IsCompletedSuccessfully)))
+                .Select(reply => DateTimeOffset.FromUnixTimeMilliseconds(reply.Ms) + time.GetElapsedTime(reply.At)),
+        ];
+    }
 
     /// <summary>Shows a gateway's problems in the cluster's health for a minute, or until its next report.</summary>
     /// <param name="instance">Identifies the gateway's process.</param>

@@ -4,7 +4,8 @@ using System.Runtime.CompilerServices;
 namespace Cairn.Buckets.Data;
 
 /// <summary>Streams blobs to and from the data pool, where each is cut into pieces. It knows nothing about keys.</summary>
-internal sealed class BlobStore(PoolContext pool, BucketRecord bucket, BufferBudget budget)
+/// <param name="pool">Opened only for data, so that a bucket can be listed and emptied after its pool has been removed.</param>
+internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, BufferBudget budget)
 {
     /// <summary>The number of reads or writes that one transfer has in flight.</summary>
     private const int Window = 8;
@@ -37,7 +38,7 @@ internal sealed class BlobStore(PoolContext pool, BucketRecord bucket, BufferBud
                         ? size
                         : throw new S3Exception(S3Error.EntityTooLarge, $"The body is longer than {limit} bytes.");
                     isFull = stored == room.Length;
-                    write = stored == 0 ? write : StoreAsync(blob, offset, room[..stored], token);
+                    write = stored == 0 ? write : StoreAsync(blob, offset, room[..stored]);
                 }
                 finally
                 {
@@ -46,15 +47,13 @@ internal sealed class BlobStore(PoolContext pool, BucketRecord bucket, BufferBud
 
                 await (buffer == small ? write : Task.CompletedTask);
             }
-
-            await Task.WhenAll(writes);
         }
         finally
         {
-            // No write may arrive after the caller has removed the pieces.
-            await Task.WhenAll(writes)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
             ArrayPool<byte>.Shared.Return(small);
+
+            // The failure of a write replaces any other, because it tells the caller whether a piece may still arrive.
+            await Task.WhenAll(writes);
         }
     }
 
@@ -119,11 +118,11 @@ internal sealed class BlobStore(PoolContext pool, BucketRecord bucket, BufferBud
             {
                 try
                 {
-                    await pool.RemoveAsync(GetName(blob, (long)piece * bucket.PieceBytes), token);
+                    await pool.Value.RemoveAsync(GetName(blob, (long)piece * bucket.PieceBytes), token);
                 }
-                catch (ObjectNotFoundException)
+                catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
                 {
-                    // It was never written, or an earlier attempt removed it.
+                    // It was never written, or it has been removed.
                 }
             }));
         }
@@ -162,7 +161,8 @@ internal sealed class BlobStore(PoolContext pool, BucketRecord bucket, BufferBud
 
     private string GetName(Blob blob, long offset) => $"{bucket.Id}.{blob.Id}.{offset / bucket.PieceBytes}";
 
-    private async Task StoreAsync(Blob blob, long offset, ReadOnlyMemory<byte> data, CancellationToken token)
+    /// <summary>Cannot be canceled, because the write could then arrive after the caller has removed the pieces.</summary>
+    private async Task StoreAsync(Blob blob, long offset, ReadOnlyMemory<byte> data)
     {
         if (blob.HasInline)
         {
@@ -170,7 +170,7 @@ internal sealed class BlobStore(PoolContext pool, BucketRecord bucket, BufferBud
         }
         else
         {
-            await pool.WriteAsync(GetName(blob, offset), offset % bucket.PieceBytes, data, token);
+            await pool.Value.WriteAsync(GetName(blob, offset), offset % bucket.PieceBytes, data, CancellationToken.None);
         }
     }
 
@@ -178,14 +178,14 @@ internal sealed class BlobStore(PoolContext pool, BucketRecord bucket, BufferBud
     {
         ReadBuffer data = blob.HasInline
             ? new(blob.Inline.Memory.Slice((int)offset, length))
-            : await pool.ReadBufferAsync(GetName(blob, offset), offset % bucket.PieceBytes, length, token);
+            : await pool.Value.ReadBufferAsync(GetName(blob, offset), offset % bucket.PieceBytes, length, token);
         if (data.Memory.Length == length)
         {
             return data;
         }
 
         data.Dispose();
-        throw new CairnException(CairnStatus.IoError, $"the object {GetName(blob, offset)} in pool {pool.PoolName} is too short");
+        throw new CairnException(CairnStatus.IoError, $"the object {GetName(blob, offset)} in pool {pool.Value.PoolName} is too short");
     }
 
     private async Task ReturnAfterAsync(Task write, byte[] buffer)

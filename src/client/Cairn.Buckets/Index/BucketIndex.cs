@@ -6,8 +6,9 @@ namespace Cairn.Buckets.Index;
 /// Runs transactions on the entries of one key. All of them are in one shard, so a transaction is one read and one conditional write.
 /// </summary>
 /// <param name="cancelRemoval">Cancels any attempt to remove the bucket, or throws if it has been removed. Null for cleanup.</param>
-/// <param name="publishesUsage">Whether each write updates the bucket's total, for quotas.</param>
-internal sealed class BucketIndex(ShardMap map, TimeProvider time, Func<CancellationToken, Task>? cancelRemoval, bool publishesUsage)
+/// <param name="account">Accounts for a commit to a key in a shard, if a quota applies.</param>
+internal sealed class BucketIndex(
+    ShardMap map, TimeProvider time, Func<CancellationToken, Task>? cancelRemoval, Func<string, string, KeyTransaction, Task>? account)
 {
     /// <summary>A split takes much less. After this time, a waiting writer assumes that its gateway has died.</summary>
     private static readonly TimeSpan SplitTimeout = TimeSpan.FromMilliseconds(500);
@@ -15,7 +16,7 @@ internal sealed class BucketIndex(ShardMap map, TimeProvider time, Func<Cancella
     public ShardMap Map => map;
 
     /// <summary>The same index for writes that add nothing that a client can see, and so are allowed in sealed shards.</summary>
-    public BucketIndex ForCleanup => new(map, time, null, publishesUsage);
+    public BucketIndex ForCleanup => new(map, time, null, account);
 
     /// <summary>Reads a key's entries, and commits the changes that a function makes, atomically.</summary>
     /// <param name="names">The entries that the function probably needs.</param>
@@ -60,7 +61,7 @@ internal sealed class BucketIndex(ShardMap map, TimeProvider time, Func<Cancella
             }
             else if (await map.TryAsync(shard.Id, transaction.AddTo(shard.Guard()), token) is { } committed)
             {
-                await FollowUpAsync(shard, key, BinaryPrimitives.ReadInt64LittleEndian(committed.Steps[^1].Data.Span), transaction.Delta);
+                await FollowUpAsync(shard, key, BinaryPrimitives.ReadInt64LittleEndian(committed.Steps[^1].Data.Span), transaction);
                 return result;
             }
             else if (++conflicts > 2)
@@ -111,18 +112,18 @@ internal sealed class BucketIndex(ShardMap map, TimeProvider time, Func<Cancella
         return (shard, transaction);
     }
 
-    private async Task FollowUpAsync(IndexShard shard, string key, long weight, BucketUsage delta)
+    private async Task FollowUpAsync(IndexShard shard, string key, long weight, KeyTransaction committed)
     {
         // Only the write that crosses a step splits the shard. If its gateway dies, the one that crosses the next step does.
         int limit = map.Options.ShardWeight, step = limit / 4;
-        if (weight > limit && weight / step > (weight - delta.Weight) / step)
+        if (weight > limit && weight / step > (weight - committed.Delta.Weight) / step)
         {
             _ = DeferOnFailureAsync("split an index shard", token => map.EditOnceAsync(shard.Id, () => map.Editor.SplitAsync(key, token)));
         }
 
-        if (publishesUsage && (delta.Objects, delta.Bytes) != default)
+        if (account is not null)
         {
-            await DeferOnFailureAsync("publish the usage", token => map.PublishAsync(shard.Id, token));
+            await DeferOnFailureAsync("account for a write", _ => account(shard.Id, key, committed));
         }
     }
 }

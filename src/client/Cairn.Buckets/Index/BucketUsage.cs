@@ -24,7 +24,8 @@ public readonly record struct BucketUsage(long Objects, long Bytes, long Weight 
         new(a.Objects - b.Objects, a.Bytes - b.Bytes, a.Weight - b.Weight);
 
     internal static BucketUsage Of(string name, int length, IndexEntry? entry) => entry is null ? default : new(
-        entry.Object is null ? 0 : 1, entry.Object?.Size ?? entry.Part?.Blob.Size ?? entry.Upload?.Template?.CalculateSize() ?? 0,
+        entry.Object is null ? 0 : 1,
+        entry.Object?.Size ?? (entry.Part is { } part ? Math.Max(part.Blob.Size, length) : entry.Upload?.Template?.CalculateSize() ?? 0),
         name.Length + length + EntryOverhead);
 
     internal static BucketUsage Parse(StepOutput counters, string[] names)

@@ -11,6 +11,9 @@ internal sealed class KeyTransaction(string key)
 
     public List<string> Missing { get; } = [];
 
+    /// <summary>The garbage entries that the changes add, with the sizes of their data.</summary>
+    public List<(string Id, GarbageRecord Garbage, long Bytes)> Discarded { get; } = [];
+
     public bool HasChanges => _changes.Count > 0;
 
     public BucketUsage Delta => _changes.Aggregate(

@@ -87,11 +87,13 @@ public static class VersionRules
     }
 
     /// <summary>Hands data over to the garbage collector.</summary>
-    internal static void Discard(this KeyTransaction key, Content? content, long nowMs)
+    internal static void Discard(this KeyTransaction key, Content? content, long bytes, long nowMs)
     {
         if ((content?.Manifest ?? content?.Blobs.FirstOrDefault(static blob => !blob.HasInline)) is { } first)
         {
-            key.Set(Space.Garbage, first.Id, new() { Garbage = new() { Content = content, SinceMs = nowMs } });
+            GarbageRecord garbage = new() { Content = content, SinceMs = nowMs };
+            key.Set(Space.Garbage, first.Id, new() { Garbage = garbage });
+            key.Discarded.Add((first.Id, garbage, bytes));
         }
     }
 
@@ -102,7 +104,7 @@ public static class VersionRules
             throw new S3Exception(S3Error.AccessDenied, "The version is protected by object lock.");
         }
 
-        key.Discard(version.Content, nowMs);
+        key.Discard(version.Content, version.Size, nowMs);
         if (version.Id != key.GetLatest()!.Id)
         {
             key.Set(Space.Noncurrent, version.Id, null);

@@ -95,12 +95,14 @@ internal static class AuthCommands
             "Generate a key on this host and obtain its certificate with a join token. Also writes a configuration file if none exists.",
             Text("token", "Token printed by 'cairn auth token', or - to read it from standard input."),
             Text("--expect ENTITY", "Refuse a token that is for another entity, such as one that was meant for another host."),
-            async (cli, token, expected) =>
+            LocalPath("--output-dir DIR", "Directory for the key and the certificates. Default: the configured TLS directory."),
+            async (cli, token, expected, directory) =>
             {
                 string path =
                     Path.GetFullPath(cli.ConfOption ?? ClusterDiscovery.EnvironmentConfigFile ?? ClusterDiscovery.SystemConfigFile);
                 await cli.ShowAsync(
-                    AuthAdmin.JoinAsync(token == "-" ? await Console.In.ReadToEndAsync(cli.Token) : token, path, expected, cli.Token),
+                    AuthAdmin.JoinAsync(
+                        token == "-" ? await Console.In.ReadToEndAsync(cli.Token) : token, path, expected, directory, cli.Token),
                     files => [$"joined the cluster as {string.Join(", ", files.Daemons.Prepend(files.Entity))}; "
                     + $"the configuration is in {path} and the certificate in {files.TlsDirectory}"]);
             }),

@@ -15,6 +15,7 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
 
     private ChunkSigner? _signer;
     private IDisposable? _reservation;
+    private (string, AccessKeyRecord)? _accessKey;
 
     public HttpContext Http => http;
 
@@ -60,7 +61,8 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
             Require(user is not null, InvalidAccessKeyId, "The access key does not exist.");
             _signer = signature.Verify(key!.Secret);
             Require(!user.IsSuspended, UserSuspended, "The user is suspended.");
-            User = user.Name;
+            (User, _accessKey) = (user.Name, (signature.AccessKey, key));
+            Bucket?.AccessKey = _accessKey;
         }
     }
 
@@ -73,7 +75,9 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
         UserRecord? owner = await view.FindUserAsync(record.Owner, Token);
         Require((request[ownerHeader] ?? record.Owner) == record.Owner, AccessDenied, "The bucket does not have the expected owner.");
         Require(owner?.IsSuspended != true, UserSuspended, "The owner of the bucket is suspended.");
-        return (gateway.Store.Open(record, owner), BucketConfig.Of(record));
+        Bucket bucket = gateway.Store.Open(record, owner);
+        bucket.AccessKey = _accessKey;
+        return (bucket, BucketConfig.Of(record));
     }
 
     /// <summary>Decides an action on the bucket, or on a key regardless of its object.</summary>

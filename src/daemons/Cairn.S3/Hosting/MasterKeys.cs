@@ -16,10 +16,21 @@ internal sealed class MasterKeys(SecretAdmin secrets, S3Catalog catalog) : IDisp
     public async Task<byte[]> GetAsync(string name, CancellationToken token) =>
         _keys.TryGetValue(name, out byte[]? key) ? key : _keys[name] = await secrets.GetAsync(name, token);
 
-    /// <summary>Returns the name of the key for new objects, and creates the first one.</summary>
+    /// <summary>Drops the keys that the monitors have lost, because no other gateway could read what is encrypted with them.</summary>
+    public async Task RefreshAsync(CancellationToken token)
+    {
+        string[] cached = [.. _keys.Keys];
+        foreach (string lost in cached.Length == 0 ? [] : cached.Except(await secrets.ListAsync(token)))
+        {
+            _keys.TryRemove(lost, out _);
+        }
+    }
+
+    /// <summary>Returns the name of the key for new objects, and creates one if there is none or it has been lost.</summary>
     public async Task<string> GetCurrentAsync(S3CatalogView view, CancellationToken token)
     {
-        if ((await view.GetSettingsAsync(token)).MasterKey is [_, ..] current)
+        string current = (await view.GetSettingsAsync(token)).MasterKey;
+        if (_keys.ContainsKey(current))
         {
             return current;
         }
@@ -27,16 +38,13 @@ internal sealed class MasterKeys(SecretAdmin secrets, S3Catalog catalog) : IDisp
         await _creation.WaitAsync(token);
         try
         {
-            // Each gateway uses a name of its own, so none can overwrite a key that is in use. The catalog decides which one wins.
-            if (_created is null)
+            if ((await secrets.ListAsync(token)).Contains(current))
             {
-                string name = $"sse-s3/{Guid.NewGuid():N}";
-                await secrets.PutAsync(name, RandomNumberGenerator.GetBytes(32), token);
-                _created = name;
+                return current;
             }
 
-            return (await catalog.ConfigureAsync(
-                settings => settings.MasterKey = settings.MasterKey is [_, ..] won ? won : _created, token)).MasterKey;
+            SettingsRecord latest = await (await catalog.GetViewAsync()).GetSettingsAsync(token);
+            return latest.MasterKey != current && latest.MasterKey != "" ? latest.MasterKey : await ReplaceAsync(latest.MasterKey, token);
         }
         catch (AdminException e) when (!e.IsTransient && !e.IsCancellation)
         {
@@ -49,4 +57,15 @@ internal sealed class MasterKeys(SecretAdmin secrets, S3Catalog catalog) : IDisp
     }
 
     public void Dispose() => _creation.Dispose();
+
+    private async Task<string> ReplaceAsync(string old, CancellationToken token)
+    {
+        // Each gateway uses a name of its own, so none can overwrite a key that is in use. The catalog decides which one wins.
+        if (_created is null || !(await secrets.ListAsync(token)).Contains(_created))
+        {
+            await secrets.PutAsync(_created = $"sse-s3/{Guid.NewGuid():N}", RandomNumberGenerator.GetBytes(32), token);
+        }
+
+        return (await catalog.ConfigureAsync(s => s.MasterKey = s.MasterKey == old ? _created : s.MasterKey, token)).MasterKey;
+    }
 }

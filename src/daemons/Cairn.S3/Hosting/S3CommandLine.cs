@@ -28,9 +28,9 @@ internal static class S3CommandLine
     private static readonly Option<string> Id =
         new("--id") { Description = "Authenticate as client.ID.", DefaultValueFactory = static _ => "s3" };
     private static readonly Option<string> Tls =
-        new("--tls-dir") { Description = "Directory with the certificate of client.ID, if not the configured one." };
+        new("--tls-dir") { Description = "Directory with ca.crt and the key of client.ID, if not the configured one." };
     private static readonly Option<IPEndPoint[]> Http =
-        CreateList("--http", "ADDRESS:PORT", "Serve HTTP there. Default: 127.0.0.1:7480.", ParseEndpoint);
+        CreateList("--http", "ADDRESS:PORT", "Serve HTTP there. Default without --https: 127.0.0.1:7480.", ParseEndpoint);
     private static readonly Option<IPEndPoint[]> Https = CreateList("--https", "ADDRESS:PORT", "Serve HTTPS there.", ParseEndpoint);
     private static readonly Option<string> Certificate =
         new("--cert") { Description = "PEM file with the certificate and its chain. Changes apply without a restart." };
@@ -98,11 +98,12 @@ internal static class S3CommandLine
         };
         await using CairnAdmin admin = new(cluster);
         S3Metrics metrics = new();
+        ClusterClock clock = new(time);
         ProblemReporter problems =
             new(admin.S3, S3MaintenanceLoop.GetInterval(parsed.GetValue(GarbageDelay), parsed.GetValue(Day)), time, logger);
         BucketOptions options = new()
         {
-            GarbageDelay = parsed.GetValue(GarbageDelay), PendingTimeout = parsed.GetValue(Day),
+            GarbageDelay = parsed.GetValue(GarbageDelay), PendingTimeout = parsed.GetValue(Day), GetNowMs = () => clock.NowMs,
             OnDeferred = (what, e) =>
             {
                 metrics.CountDeferred();
@@ -112,6 +113,12 @@ internal static class S3CommandLine
         };
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
         BucketStore store = await BucketStore.OpenAsync(client, options, stopping);
+        while (!clock.IsSet)
+        {
+            clock.Update(await admin.S3.GetMonitorTimesAsync(stopping));
+            await Task.Delay(TimeSpan.FromSeconds(clock.IsSet ? 0 : 1), time, stopping);
+        }
+
         using MasterKeys keys = new(admin.Secrets, store.Catalog);
         using S3Gateway gateway =
             new(store, keys, metrics, problems, parsed.GetValue(Domains) ?? [], !parsed.GetValue(Quiet), time, logger);
@@ -123,10 +130,17 @@ internal static class S3CommandLine
         await Task.WhenAll(
         [
             server.WaitForShutdownAsync(stopping),
-            problems.RunAsync(certificate, stopping),
+            problems.RunAsync(CheckAsync, stopping),
             new S3MaintenanceLoop(store, options, (long)parsed.GetValue(Day).TotalMilliseconds, time, logger).RunAsync(stopping),
             .. (parsed.GetValue(Metrics) ?? []).Select(address => ServeMetricsAsync(address, metrics, time, logger, stopping)),
         ]);
+
+        async Task<string?[]> CheckAsync()
+        {
+            clock.Update(await admin.S3.GetMonitorTimesAsync(stopping));
+            await keys.RefreshAsync(stopping);
+            return [clock.Problem, certificate?.FindProblem(DateTimeOffset.FromUnixTimeMilliseconds(clock.NowMs))];
+        }
     }
 
     private static WebApplication CreateServer(ParseResult parsed, ServerCertificate? certificate, TimeProvider time)

@@ -67,7 +67,8 @@ internal sealed class ServerCertificate
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException or UnauthorizedAccessException)
         {
-            throw new IOException($"cannot use {_paths[0]} and {_paths[1]} as a certificate and its key in PEM format: {e.Message}", e);
+            string files = string.Join(" and ", _paths.Distinct());
+            throw new IOException($"cannot read a certificate and its key in PEM format from {files}: {e.Message.TrimEnd('.')}", e);
         }
     }
 }

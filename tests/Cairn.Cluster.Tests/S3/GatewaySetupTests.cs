@@ -1,0 +1,49 @@
+using Amazon.S3;
+using Amazon.S3.Model;
+using Cairn.Cluster.Tests.Harness;
+
+namespace Cairn.Cluster.Tests.S3;
+
+/// <summary>Removes what the gateways depend on, and follows the advice of the errors.</summary>
+public sealed class GatewaySetupTests
+{
+    [Fact]
+    public async Task S3_recovers_from_the_loss_of_its_client_and_of_a_data_pool()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
+        await cluster.CreatePoolAsync("s3", pgs: 1);
+        await cluster.CreatePoolAsync("first", pgs: 1);
+        string[] keys = [Path.Combine(cluster.DataDirectory, "keys0"), Path.Combine(cluster.DataDirectory, "keys1")];
+        await cluster.CairnAsync("s3", "setup", "--data-pool", "first", "--output-dir", keys[0]);
+        await cluster.CairnAsync("encryption", "recovery-key", "create", Path.Combine(cluster.DataDirectory, "recovery.key"));
+        await using GatewayProcess gateway = new(cluster, 7480, "--tls-dir", keys[0]);
+        await gateway.StartAsync();
+        using AmazonS3Client client = gateway.Connect(await GatewayProcess.CreateUserAsync(cluster, "alice"));
+        Task<PutObjectResponse> PutAsync(string key) => client.PutObjectAsync(new()
+        {
+            BucketName = "bucket", Key = key, ContentBody = new('x', 5000), ServerSideEncryptionMethod = ServerSideEncryptionMethod.AES256,
+        });
+        await client.PutBucketAsync("bucket");
+        await PutAsync("old");
+
+        await cluster.CairnAsync("auth", "rm", "client.s3", "--yes-i-really-mean-it");
+        await gateway.DisposeAsync();
+        await cluster.CairnAsync("s3", "setup");
+        string token = await cluster.CairnAsync("auth", "token", "client.s3", "--keep-old");
+        await cluster.CairnAsync("auth", "join", token.Trim(), "--output-dir", keys[1]);
+        await using GatewayProcess successor = new(cluster, 7480, "--tls-dir", keys[1]);
+        await successor.StartAsync();
+        await Hang.UntilAsync(async () => await Record.ExceptionAsync(() => client.ListBucketsAsync()) is null);
+        await PutAsync("new");
+        (await client.GetObjectAsync("bucket", "new")).Dispose();
+
+        await cluster.CairnAsync("pool", "rename", "s3", "other");
+        Assert.Contains("cairn pool rename", (await cluster.TryCairnAsync("s3", "setup")).Error, StringComparison.Ordinal);
+        await cluster.CairnAsync("pool", "rename", "other", "s3");
+        await cluster.CairnAsync("pool", "rm", "first", "first", "--yes-i-really-mean-it");
+        Assert.Contains("--data-pool", (await cluster.TryCairnAsync("s3", "setup")).Error, StringComparison.Ordinal);
+        Assert.Contains("bucket", await cluster.CairnAsync("s3", "buckets"), StringComparison.Ordinal);
+        await Task.WhenAll(client.DeleteObjectAsync("bucket", "old"), client.DeleteObjectAsync("bucket", "new"));
+        await client.DeleteBucketAsync("bucket");
+    }
+}
