@@ -152,6 +152,21 @@ public sealed class Bucket
             },
             token);
 
+    /// <inheritdoc cref="BucketStore.RemoveAsync"/>
+    public async Task RemoveAsync(CancellationToken token)
+    {
+        await Store.RemoveAsync(Record, token);
+
+        // The open uploads no longer count toward the quota, so they cannot wait for maintenance.
+        await Index.DeferOnFailureAsync("abort the uploads of a removed bucket", async none =>
+        {
+            while (SizeQuota.Account is not null && (await ListAsync(new(ListingKind.Uploads, 100), none)).Items is [_, ..] uploads)
+            {
+                await Task.WhenAll(uploads.Select(upload => Uploads.AbortAsync(upload.Key, upload.Object!.Id, none)));
+            }
+        });
+    }
+
     /// <summary>Refuses to continue if the request was authorized or planned under a configuration that has since changed.</summary>
     /// <param name="bytes">The size of the request's data. Only small requests can be fast enough to skip the check.</param>
     public async Task RevalidateAsync(long bytes, CancellationToken token)
@@ -159,10 +174,10 @@ public sealed class Bucket
         if (bytes > Store.Options.InlineBytes || Store.Time.GetElapsedTime(_opened) > ConfigLifetime)
         {
             S3CatalogView view = await Store.Catalog.GetViewAsync();
-            if ((await view.FindUserAsync(Record.Owner, token))?.IsSuspended == true || (AccessKey is var (id, key)
-                && (!key.Equals(await view.FindKeyAsync(id, token)) || (await view.FindUserAsync(key.User, token))?.IsSuspended != false)))
+            await view.RequireValidAsync(AccessKey, token);
+            if ((await view.FindUserAsync(Record.Owner, token))?.IsSuspended == true)
             {
-                throw new S3Exception(S3Error.AccessDenied, "The access key was removed, or a user was suspended, during the request.");
+                throw new S3Exception(S3Error.UserSuspended, "The owner of the bucket is suspended.");
             }
 
             BucketRecord? current = await view.FindBucketAsync(Record.Name, token);
@@ -313,7 +328,8 @@ public sealed class Bucket
         await (committed.Delta is { Objects: 0, Bytes: 0 } ? Task.CompletedTask : Index.Map.PublishAsync(shard, default));
         foreach ((string id, GarbageRecord garbage, long bytes) in committed.Discarded)
         {
-            if (SizeQuota is ({ } account, long limit) && !Store.Ledger.TryKeepGarbage(account, bytes, limit))
+            if (SizeQuota is ({ } account, long limit)
+                && !Store.Ledger.TryKeepGarbage(account, Math.Max(bytes, Store.Options.InlineBytes), limit))
             {
                 await BucketMaintenance.CollectAsync(this, key, id, garbage, default);
             }

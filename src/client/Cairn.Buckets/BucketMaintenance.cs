@@ -94,7 +94,7 @@ public sealed class BucketMaintenance(BucketStore store)
         }
         catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
         {
-            // An earlier attempt has removed all parts, and begun to remove the manifest. Or the pool is gone.
+            // An earlier attempt has removed all parts, and begun to remove the manifest. Or the pool has been removed.
         }
 
         foreach (Blob blob in content.Blobs.Append(garbage.Content.Manifest).OfType<Blob>())

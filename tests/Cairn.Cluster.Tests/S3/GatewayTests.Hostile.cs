@@ -90,6 +90,20 @@ public sealed partial class GatewayTests
         Assert.Equal(9, await ReadValueAsync(_clients[1], "k"));
     }
 
+    [Fact]
+    public async Task Removing_a_bucket_does_not_free_the_quota_before_the_data_of_its_uploads()
+    {
+        await UploadPartAsync("k");
+        await s3.Cluster.CairnAsync("s3", "quota", "bucket", _bucket, "--max-size", "12000");
+        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        string piece = Assert.Single(await ListPiecesAsync(cluster));
+
+        await Client.DeleteBucketAsync(_bucket);
+
+        PoolContext data = await OpenDataPoolAsync(cluster);
+        await Assert.ThrowsAsync<ObjectNotFoundException>(() => data.StatAsync(piece));
+    }
+
     [Theory]
     [InlineData("mallory", "user suspend mallory")]
     [InlineData("trudy", "key rm trudy KEY")]

@@ -17,7 +17,9 @@ namespace Cairn.Admin.S3;
 /// <remarks>This needs the OSD capability <c>allow rw pool=s3</c>.</remarks>
 public sealed class S3Admin
 {
-    private const string Client = "client.s3";
+    /// <summary>The client that all gateways authenticate as. They share its secrets, which are the keys for SSE-S3.</summary>
+    public const string Client = "client.s3";
+
     private const string DefaultDataPool = "s3-data";
     private const int DefaultMaxBuckets = 1000;
 
@@ -182,6 +184,7 @@ public sealed class S3Admin
         cancellationToken);
 
     /// <summary>Returns the present time on the clock of each monitor that answers within three seconds.</summary>
+    /// <returns>Nothing unless a majority has answered.</returns>
     public async Task<IReadOnlyList<DateTimeOffset>> GetMonitorTimesAsync(CancellationToken cancellationToken = default)
     {
         TimeProvider time = _monitors.Time;
@@ -190,11 +193,9 @@ public sealed class S3Admin
             [.. _monitors.Clients.Select(async monitor => ((await monitor.ProbeAsync(new(), call)).UnixMs, time.GetTimestamp()))];
         await Task.WhenAll((Task[])probes).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellationToken.ThrowIfCancellationRequested();
-        return
-        [
-            .. (await Task.WhenAll(probes.Where(static probe => probe.IsCompletedSuccessfully)))
-                .Select(reply => DateTimeOffset.FromUnixTimeMilliseconds(reply.Ms) + time.GetElapsedTime(reply.At)),
-        ];
+        (long Ms, long At)[] replies = await Task.WhenAll(probes.Where(static probe => probe.IsCompletedSuccessfully));
+        return 2 * replies.Length <= probes.Length ? []
+            : [.. replies.Select(reply => DateTimeOffset.FromUnixTimeMilliseconds(reply.Ms) + time.GetElapsedTime(reply.At))];
     }
 
     /// <summary>Shows a gateway's problems in the cluster's health for a minute, or until its next report.</summary>

@@ -52,7 +52,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         {
             ArrayPool<byte>.Shared.Return(small);
 
-            // The failure of a write replaces any other, because it tells the caller whether a piece may still arrive.
+            // The failure of a write replaces any other, because it shows the caller whether a piece may still arrive.
             await Task.WhenAll(writes);
         }
     }

@@ -102,6 +102,7 @@ internal sealed class CopyApi(S3Call call, Bucket bucket, string key, ObjectReco
             call.Authorize(config, key, id, version, "GetObjectTagging", null);
         }
 
+        call.Source = (bucket, key, version.Id);
         Preconditions.Parse(call.Request, "x-amz-copy-source-").CheckExisting(version);
         call.SetHeader("x-amz-copy-source-version-id", config.Record.Versioning == Versioning.Unversioned ? null : version.GetVersionId());
         return new(call, bucket, key, version, await ObjectEncryption.GetKeyAsync(call, version.Encryption, ObjectEncryption.SourcePrefix));

@@ -78,8 +78,9 @@ internal static class MultipartApi
 
     public static async Task CompleteAsync(S3Call call)
     {
-        // The key is not needed here, but a wrong one shows that the client is mistaken about the upload.
-        if (AuthorizeWrite(call, await FindAsync(call)) is { } open && call.Request[$"{ObjectEncryption.CustomerPrefix}key"] is not null)
+        // The key is not needed here, but a wrong or a lost one shows that the object would be unreadable.
+        if (AuthorizeWrite(call, await FindAsync(call)) is { } open
+            && (open.Template.Encryption is { MasterKey: not "" } || call.Request[$"{ObjectEncryption.CustomerPrefix}key"] is not null))
         {
             await ObjectEncryption.GetKeyAsync(call, open.Template.Encryption);
         }

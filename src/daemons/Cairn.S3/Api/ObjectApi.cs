@@ -12,6 +12,7 @@ internal static class ObjectApi
     {
         S3Request request = call.Request;
         ObjectRecord version = await call.GetObjectAsync("GetObject", AccessControlList.Read);
+        call.Source = (call.Bucket, call.Key, version.Id);
         Require(request[ObjectEncryption.Header] is null, InvalidArgument, $"{ObjectEncryption.Header} is only for writes.");
         byte[]? key = await ObjectEncryption.GetKeyAsync(call, version.Encryption);
         bool isModified = Preconditions.Parse(request).IsModified(version);

@@ -46,6 +46,9 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
     /// <summary>The tags that the request sets.</summary>
     public Pair[] NewTags { get; set; } = [];
 
+    /// <summary>The version whose data is being read.</summary>
+    public (Bucket Bucket, string Key, string Id)? Source { get; set; }
+
     public bool HasReadBody { get; private set; }
 
     public long BytesReceived { get; set; }
@@ -78,6 +81,19 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
         Bucket bucket = gateway.Store.Open(record, owner);
         bucket.AccessKey = _accessKey;
         return (bucket, BucketConfig.Of(record));
+    }
+
+    public async Task RunAsync(S3Operation operation)
+    {
+        try
+        {
+            await operation.RunAsync(this);
+        }
+        catch (Client.ObjectNotFoundException) when (Source is var (bucket, key, id))
+        {
+            Require(await bucket.FindAsync(key, id, Token) is not null, SlowDown, "The object was deleted or replaced while it was read.");
+            throw;
+        }
     }
 
     /// <summary>Decides an action on the bucket, or on a key regardless of its object.</summary>
@@ -190,7 +206,8 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
             throw new S3Exception(RequestTimeout, "The document was not received in time.");
         }
 
-        await (Bucket?.RevalidateAsync(document.Length, Token) ?? Task.CompletedTask);
+        await (Bucket?.RevalidateAsync(document.Length, Token)
+            ?? (await gateway.Store.Catalog.GetViewAsync()).RequireValidAsync(_accessKey, Token));
         return document.ToArray();
     }
 

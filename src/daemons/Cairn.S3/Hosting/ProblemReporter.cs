@@ -14,11 +14,12 @@ internal sealed class ProblemReporter(S3Admin admin, TimeSpan interval, TimeProv
 
     private readonly ConcurrentDictionary<string, (long Timestamp, string Reason)> _problems = new();
 
-    /// <summary>Ignores outages, which the monitors report themselves.</summary>
+    /// <summary>Ignores outages, which the monitors report themselves, and work on what has just been removed.</summary>
     public void Add(string what, Exception failure)
     {
-        bool isKnown = failure is not NoSpaceException and CairnException cause && (cause.IsTransient || cause.MayBeApplied);
-        if (!isKnown && (_problems.Count < MaxProblems || _problems.ContainsKey(what)))
+        bool isHarmless = failure is S3Exception { HttpStatus: 404 }
+            || (failure is not NoSpaceException and CairnException cause && (cause.IsTransient || cause.MayBeApplied));
+        if (!isHarmless && (_problems.Count < MaxProblems || _problems.ContainsKey(what)))
         {
             _problems[what] = (time.GetTimestamp(), failure.Message);
         }

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Security;
 using System.Text;
 using Cairn.Admin;
+using Cairn.Admin.S3;
 using Cairn.Client;
 using Cairn.Configuration;
 using Cairn.Daemons;
@@ -25,10 +26,8 @@ internal static class S3CommandLine
 {
     private static readonly Option<string> Conf =
         new("--conf") { Description = "Configuration file.", DefaultValueFactory = static _ => "/etc/cairn/cairn.conf" };
-    private static readonly Option<string> Id =
-        new("--id") { Description = "Authenticate as client.ID.", DefaultValueFactory = static _ => "s3" };
     private static readonly Option<string> Tls =
-        new("--tls-dir") { Description = "Directory with ca.crt and the key of client.ID, if not the configured one." };
+        new("--tls-dir") { Description = "Directory with ca.crt and the key of client.s3, if not the configured one." };
     private static readonly Option<IPEndPoint[]> Http =
         CreateList("--http", "ADDRESS:PORT", "Serve HTTP there. Default without --https: 127.0.0.1:7480.", ParseEndpoint);
     private static readonly Option<IPEndPoint[]> Https = CreateList("--https", "ADDRESS:PORT", "Serve HTTPS there.", ParseEndpoint);
@@ -57,7 +56,7 @@ internal static class S3CommandLine
     {
         RootCommand root = new("Serve the cluster's buckets through the S3 API.")
         {
-            Conf, Id, Tls, Http, Https, Certificate, Key, Domains, Proxies, Metrics, Quiet, Connections, GarbageDelay, Day,
+            Conf, Tls, Http, Https, Certificate, Key, Domains, Proxies, Metrics, Quiet, Connections, GarbageDelay, Day,
         };
         root.HelpName = "cairn-s3";
         root.Validators.Add(static result =>
@@ -92,13 +91,13 @@ internal static class S3CommandLine
     private static async Task RunAsync(ParseResult parsed, ILogger logger, TimeProvider time, CancellationToken stopping)
     {
         // Without a timeout, requests would pile up during an outage. Clients retry a 503.
-        CairnClientOptions cluster = CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), $"client.{parsed.GetValue(Id)}") with
+        CairnClientOptions cluster = CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), S3Admin.Client) with
         {
             OperationTimeout = TimeSpan.FromSeconds(30), TlsDirectory = parsed.GetValue(Tls),
         };
         await using CairnAdmin admin = new(cluster);
         S3Metrics metrics = new();
-        ClusterClock clock = new(time);
+        MajorityClock clock = new(time);
         ProblemReporter problems =
             new(admin.S3, S3MaintenanceLoop.GetInterval(parsed.GetValue(GarbageDelay), parsed.GetValue(Day)), time, logger);
         BucketOptions options = new()

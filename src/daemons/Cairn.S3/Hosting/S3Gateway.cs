@@ -59,7 +59,7 @@ internal sealed class S3Gateway(
             await (request.Bucket == "" || name == "CreateBucket" ? Task.CompletedTask : call.OpenAsync());
             BucketApi.ApplyCors(call);
             http.Response.StatusCode = request.Method == "DELETE" ? 204 : 200;
-            await operation.RunAsync(call);
+            await call.RunAsync(operation);
         }
         catch (Exception e)
         {

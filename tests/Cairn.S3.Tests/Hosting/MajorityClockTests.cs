@@ -2,7 +2,7 @@ using Cairn.S3.Hosting;
 
 namespace Cairn.S3.Tests.Hosting;
 
-public sealed class ClusterClockTests
+public sealed class MajorityClockTests
 {
     private static readonly DateTimeOffset Now = new(2030, 1, 1, 0, 0, 0, TimeSpan.Zero);
 
@@ -15,7 +15,7 @@ public sealed class ClusterClockTests
     [InlineData(-10, new[] { -10, 0, 0 })]
     public void One_host_with_a_wrong_clock_is_outvoted_from_the_start(int host, int[] monitors)
     {
-        ClusterClock clock = new(new FakeClock { Wall = Now.AddYears(host) });
+        MajorityClock clock = new(new FakeClock { Wall = Now.AddYears(host) });
         clock.Update([.. monitors.Select(Now.AddYears)]);
         Assert.Equal((Now.ToUnixTimeMilliseconds(), host != 0), (clock.NowMs, clock.Problem is not null));
     }
@@ -28,7 +28,7 @@ public sealed class ClusterClockTests
     public void The_time_jumps_only_with_a_majority(int host, int[] monitors, int expected)
     {
         FakeClock time = new() { Wall = Now };
-        ClusterClock clock = new(time);
+        MajorityClock clock = new(time);
         clock.Update([Now]);
         time.Wall = Now.AddYears(host);
         Assert.Equal(Now.ToUnixTimeMilliseconds(), clock.NowMs);

@@ -4,7 +4,7 @@ namespace Cairn.S3.Hosting;
 /// The time on which most monitors and this host agree. Retention and expiry depend on it, and neither can be undone, so one wrong clock
 /// must not matter. Between updates, it follows the monotonic clock.
 /// </summary>
-internal sealed class ClusterClock(TimeProvider time)
+internal sealed class MajorityClock(TimeProvider time)
 {
     /// <summary>Within this difference, the host's clock is preferred, because a monitor's reply takes time.</summary>
     private const long ToleranceMs = 10_000;
