@@ -299,7 +299,7 @@ public sealed class Bucket
                     entries.Set(Space.Garbage, blob.Id, null);
                     return decide(entries, blob);
                 },
-                token);
+                CancellationToken.None); // Otherwise a client that disconnects now would leave its data pending for a day.
         }
         catch (Exception e) when (!isCommitting || e is S3Exception or NoSpaceException)
         {
@@ -325,6 +325,7 @@ public sealed class Bucket
 
     private async Task AccountAsync(string shard, string key, KeyTransaction committed)
     {
+        Store.AddToUserUsage(Record, committed.Delta);
         await (committed.Delta is { Objects: 0, Bytes: 0 } ? Task.CompletedTask : Index.Map.PublishAsync(shard, default));
         foreach ((string id, GarbageRecord garbage, long bytes) in committed.Discarded)
         {

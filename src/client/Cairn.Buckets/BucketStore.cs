@@ -132,6 +132,16 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         }
     }
 
+    /// <summary>Keeps the cached usage of a user's buckets current with this process's own commits.</summary>
+    internal void AddToUserUsage(BucketRecord bucket, BucketUsage change)
+    {
+        Dictionary<string, BucketUsage> buckets = _userUsage.Find(bucket.Owner)?.Item2 ?? [];
+        lock (buckets)
+        {
+            buckets[bucket.Id] = buckets.GetValueOrDefault(bucket.Id) + change;
+        }
+    }
+
     /// <summary>Returns what can still be added to a bucket under its own quota and its owner's.</summary>
     internal async Task<BucketUsage> GetHeadroomAsync(BucketRecord bucket, UserRecord? owner, CancellationToken token)
     {
@@ -141,8 +151,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
             Dictionary<string, BucketUsage> buckets = await GetUserUsageAsync(owner.Name, token);
             lock (buckets)
             {
-                buckets[bucket.Id] = own;
-                all = buckets.Values.Aggregate(static (a, b) => a + b);
+                all = buckets.Where(other => other.Key != bucket.Id).Aggregate(own, static (sum, other) => sum + other.Value);
             }
         }
 

@@ -18,7 +18,8 @@ public sealed class GatewaySetupTests
         await cluster.CairnAsync("encryption", "recovery-key", "create", Path.Combine(cluster.DataDirectory, "recovery.key"));
         await using GatewayProcess gateway = new(cluster, 7480, "--tls-dir", keys[0]);
         await gateway.StartAsync();
-        using AmazonS3Client client = gateway.Connect(await GatewayProcess.CreateUserAsync(cluster, "alice"));
+        Amazon.Runtime.AWSCredentials user = await GatewayProcess.CreateUserAsync(cluster, "alice");
+        using AmazonS3Client client = gateway.Connect(user);
         Task<PutObjectResponse> PutAsync(string key) => client.PutObjectAsync(new()
         {
             BucketName = "bucket", Key = key, ContentBody = new('x', 5000), ServerSideEncryptionMethod = ServerSideEncryptionMethod.AES256,
@@ -27,15 +28,14 @@ public sealed class GatewaySetupTests
         await PutAsync("old");
 
         await cluster.CairnAsync("auth", "rm", "client.s3", "--yes-i-really-mean-it");
-        await gateway.DisposeAsync();
-        await cluster.CairnAsync("s3", "setup");
+        await cluster.CairnAsync("s3", "setup", "--output-dir", keys[0]);
+        await Hang.UntilAsync(async () => await Record.ExceptionAsync(() => PutAsync("new")) is null);
         string token = await cluster.CairnAsync("auth", "token", "client.s3", "--keep-old");
         await cluster.CairnAsync("auth", "join", token.Trim(), "--output-dir", keys[1]);
-        await using GatewayProcess successor = new(cluster, 7480, "--tls-dir", keys[1]);
-        await successor.StartAsync();
-        await Hang.UntilAsync(async () => await Record.ExceptionAsync(() => client.ListBucketsAsync()) is null);
-        await PutAsync("new");
-        (await client.GetObjectAsync("bucket", "new")).Dispose();
+        await using GatewayProcess second = new(cluster, 7490, "--tls-dir", keys[1]);
+        await second.StartAsync();
+        using AmazonS3Client reader = second.Connect(user);
+        (await reader.GetObjectAsync("bucket", "new")).Dispose();
 
         await cluster.CairnAsync("pool", "rename", "s3", "other");
         Assert.Contains("cairn pool rename", (await cluster.TryCairnAsync("s3", "setup")).Error, StringComparison.Ordinal);

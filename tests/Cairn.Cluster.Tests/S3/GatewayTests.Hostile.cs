@@ -91,6 +91,37 @@ public sealed partial class GatewayTests
     }
 
     [Fact]
+    public async Task The_quota_of_a_user_covers_all_buckets_at_once()
+    {
+        using AmazonS3Client carol = s3.Gateways[0].Connect(await GatewayProcess.CreateUserAsync(s3.Cluster, "carol"));
+        await s3.Cluster.CairnAsync("s3", "quota", "user", "carol", "--max-size", "10");
+        await Task.WhenAll(carol.PutBucketAsync("carol1"), carol.PutBucketAsync("carol2"));
+        Task<string?> WriteAsync(string bucket) =>
+            GetErrorAsync(carol.PutObjectAsync(new() { BucketName = bucket, Key = "k", ContentBody = "123456" }));
+
+        Assert.Equal((null, "QuotaExceeded"), (await WriteAsync("carol1"), await WriteAsync("carol2")));
+        await carol.DeleteObjectAsync("carol1", "k");
+        Assert.Null(await WriteAsync("carol2"));
+    }
+
+    [Fact]
+    public async Task A_client_that_disconnects_after_its_last_byte_leaves_no_data_without_an_object()
+    {
+        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        Buckets.Bucket bucket = await OpenBucketAsync(cluster, new());
+        using CancellationTokenSource connection = new();
+        Buckets.Records.ObjectRecord Disconnect()
+        {
+            connection.Cancel();
+            return new();
+        }
+
+        await bucket.PutAsync("k", new(new MemoryStream(new byte[5000]), 5000), Disconnect, null, connection.Token);
+
+        Assert.Equal(["k"], await ListKeysAsync());
+    }
+
+    [Fact]
     public async Task Removing_a_bucket_does_not_free_the_quota_before_the_data_of_its_uploads()
     {
         await UploadPartAsync("k");

@@ -59,8 +59,9 @@ internal sealed class BucketIndex(
                 await cancelRemoval(token);
                 await map.TryAsync(shard.Id, shard.Change(static h => h.IsSealed = false), token);
             }
-            else if (await map.TryAsync(shard.Id, transaction.AddTo(shard.Guard()), token) is { } committed)
+            else if (await map.TryAsync(shard.Id, transaction.AddTo(shard.Guard()), CancellationToken.None) is { } committed)
             {
+                // The write cannot be canceled, or a client could skip the accounting by disconnecting.
                 await FollowUpAsync(shard, key, BinaryPrimitives.ReadInt64LittleEndian(committed.Steps[^1].Data.Span), transaction);
                 return result;
             }

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
-using Cairn.Admin.S3;
+using Cairn.Admin;
 using Cairn.Client;
 using Microsoft.Extensions.Logging;
 
@@ -8,7 +8,7 @@ namespace Cairn.S3.Hosting;
 
 /// <summary>Shows the failures that need an administrator in the cluster's health, for as long as they recur.</summary>
 /// <param name="interval">The time after which maintenance would fail again.</param>
-internal sealed class ProblemReporter(S3Admin admin, TimeSpan interval, TimeProvider time, ILogger logger)
+internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interval, TimeProvider time, ILogger logger)
 {
     private const int MaxProblems = 6;
 
@@ -26,7 +26,7 @@ internal sealed class ProblemReporter(S3Admin admin, TimeSpan interval, TimeProv
     }
 
     /// <param name="check">Refreshes the gateway's view of the monitors, and returns its lasting problems or nulls.</param>
-    public async Task RunAsync(Func<Task<string?[]>> check, CancellationToken stopping)
+    public async Task RunAsync(Func<CairnAdmin, Task<string?[]>> check, CancellationToken stopping)
     {
         using PeriodicTimer timer = new(TimeSpan.FromSeconds(Math.Min(interval.TotalSeconds, 20)), time);
         TimeSpan lifetime = TimeSpan.FromSeconds(Math.Max(2 * interval.TotalSeconds, 5));
@@ -35,10 +35,11 @@ internal sealed class ProblemReporter(S3Admin admin, TimeSpan interval, TimeProv
             _problems.Where(p => time.GetElapsedTime(p.Value.Timestamp) > lifetime).ToList().ForEach(p => _problems.TryRemove(p));
             try
             {
+                await using CairnAdmin admin = connect();
                 string[] problems =
-                    [.. (await check()).OfType<string>(), .. _problems.Select(static p => $"cannot {p.Key}: {p.Value.Reason}")];
+                    [.. (await check(admin)).OfType<string>(), .. _problems.Select(static p => $"cannot {p.Key}: {p.Value.Reason}")];
                 await (wasHealthy && problems.Length == 0 ? Task.CompletedTask
-                    : admin.ReportProblemsAsync($"{Dns.GetHostName()} (process {Environment.ProcessId})", problems, stopping));
+                    : admin.S3.ReportProblemsAsync($"{Dns.GetHostName()} (process {Environment.ProcessId})", problems, stopping));
                 wasHealthy = problems.Length == 0;
             }
             catch (CairnException e) when (!stopping.IsCancellationRequested)

@@ -95,11 +95,13 @@ internal static class S3CommandLine
         {
             OperationTimeout = TimeSpan.FromSeconds(30), TlsDirectory = parsed.GetValue(Tls),
         };
-        await using CairnAdmin admin = new(cluster);
+
+        // Only the client follows new keys, CAs and monitors, and records them. Each of the rare calls to the monitors starts from those.
+        CairnAdmin Connect() => new(cluster);
         S3Metrics metrics = new();
         MajorityClock clock = new(time);
         ProblemReporter problems =
-            new(admin.S3, S3MaintenanceLoop.GetInterval(parsed.GetValue(GarbageDelay), parsed.GetValue(Day)), time, logger);
+            new(Connect, S3MaintenanceLoop.GetInterval(parsed.GetValue(GarbageDelay), parsed.GetValue(Day)), time, logger);
         BucketOptions options = new()
         {
             GarbageDelay = parsed.GetValue(GarbageDelay), PendingTimeout = parsed.GetValue(Day), GetNowMs = () => clock.NowMs,
@@ -114,11 +116,16 @@ internal static class S3CommandLine
         BucketStore store = await BucketStore.OpenAsync(client, options, stopping);
         while (!clock.IsSet)
         {
+            await using CairnAdmin admin = Connect();
             clock.Update(await admin.S3.GetMonitorTimesAsync(stopping));
-            await Task.Delay(TimeSpan.FromSeconds(clock.IsSet ? 0 : 1), time, stopping);
+            if (!clock.IsSet)
+            {
+                logger.Deferred("get the time", "most monitors in mon_host do not answer");
+                await Task.Delay(TimeSpan.FromSeconds(2), time, stopping);
+            }
         }
 
-        using MasterKeys keys = new(admin.Secrets, store.Catalog);
+        using MasterKeys keys = new(Connect, store.Catalog);
         using S3Gateway gateway =
             new(store, keys, metrics, problems, parsed.GetValue(Domains) ?? [], !parsed.GetValue(Quiet), time, logger);
         ServerCertificate? certificate = parsed.GetValue(Certificate) is { } path ? new(path, parsed.GetValue(Key) ?? path, logger) : null;
@@ -134,10 +141,10 @@ internal static class S3CommandLine
             .. (parsed.GetValue(Metrics) ?? []).Select(address => ServeMetricsAsync(address, metrics, time, logger, stopping)),
         ]);
 
-        async Task<string?[]> CheckAsync()
+        async Task<string?[]> CheckAsync(CairnAdmin admin)
         {
             clock.Update(await admin.S3.GetMonitorTimesAsync(stopping));
-            await keys.RefreshAsync(stopping);
+            await keys.RefreshAsync(admin.Secrets, stopping);
             return [clock.Problem, certificate?.FindProblem(DateTimeOffset.FromUnixTimeMilliseconds(clock.NowMs))];
         }
     }
