@@ -153,11 +153,10 @@ public sealed class Bucket
             token);
 
     /// <inheritdoc cref="BucketStore.RemoveAsync"/>
-    public async Task RemoveAsync(CancellationToken token)
+    public async Task RemoveAsync()
     {
-        await Store.RemoveAsync(Record, token);
-
-        // The open uploads no longer count toward the quota, so they cannot wait for maintenance.
+        // Its open uploads then no longer count toward the quota. So they cannot wait for maintenance, and this cannot be canceled.
+        await Store.RemoveAsync(Record, CancellationToken.None);
         await Index.DeferOnFailureAsync("abort the uploads of a removed bucket", async none =>
         {
             while (SizeQuota.Account is not null && (await ListAsync(new(ListingKind.Uploads, 100), none)).Items is [_, ..] uploads)
@@ -325,8 +324,12 @@ public sealed class Bucket
 
     private async Task AccountAsync(string shard, string key, KeyTransaction committed)
     {
-        Store.AddToUserUsage(Record, committed.Delta);
-        await (committed.Delta is { Objects: 0, Bytes: 0 } ? Task.CompletedTask : Index.Map.PublishAsync(shard, default));
+        if (committed.Delta is not { Objects: 0, Bytes: 0 })
+        {
+            await Index.Map.PublishAsync(shard, default);
+            await (_owner?.Quota is null ? Task.CompletedTask : Store.RefreshUserUsageAsync(Record));
+        }
+
         foreach ((string id, GarbageRecord garbage, long bytes) in committed.Discarded)
         {
             if (SizeQuota is ({ } account, long limit)

@@ -133,12 +133,13 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     }
 
     /// <summary>Keeps the cached usage of a user's buckets current with this process's own commits.</summary>
-    internal void AddToUserUsage(BucketRecord bucket, BucketUsage change)
+    internal async Task RefreshUserUsageAsync(BucketRecord bucket)
     {
+        BucketUsage total = await GetMap(bucket).GetTotalAsync(default);
         Dictionary<string, BucketUsage> buckets = _userUsage.Find(bucket.Owner)?.Item2 ?? [];
         lock (buckets)
         {
-            buckets[bucket.Id] = buckets.GetValueOrDefault(bucket.Id) + change;
+            buckets[bucket.Id] = total;
         }
     }
 

@@ -13,50 +13,9 @@ using Cairn.Simulation.Buckets;
 
 namespace Cairn.Cluster.Tests.S3;
 
-/// <summary>A cluster with an erasure-coded data pool and two gateways.</summary>
-public sealed class GatewayFixture : IAsyncLifetime
+/// <summary>Runs the AWS SDKs with their default settings against real gateways.</summary>
+public sealed class GatewayTests(GatewayFixture s3) : GatewayTestBase(s3)
 {
-    internal TestCluster Cluster { get; private set; } = null!;
-
-    internal GatewayProcess[] Gateways { get; private set; } = [];
-
-    internal AWSCredentials User { get; private set; } = null!;
-
-    public async ValueTask InitializeAsync()
-    {
-        Cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
-        await Cluster.CreatePoolAsync("s3", pgs: 4);
-        await Cluster.CairnAsync("pool", "create", "bulk", "--erasure", "2+1");
-        await Cluster.CairnAsync("s3", "setup", "--data-pool", "bulk");
-        User = await GatewayProcess.CreateUserAsync(Cluster, "alice");
-        Gateways = [new(Cluster, 7480), new(Cluster, 7490)];
-        await Task.WhenAll(Gateways.Select(static gateway => gateway.StartAsync()));
-    }
-
-    public async ValueTask DisposeAsync()
-    {
-        await Task.WhenAll(Gateways.Select(static gateway => gateway.DisposeAsync().AsTask()));
-        await (Cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
-    }
-}
-
-/// <summary>Runs the AWS SDK with its default settings against real gateways.</summary>
-public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<GatewayFixture>, IAsyncLifetime
-{
-    private readonly string _bucket = $"b-{Guid.NewGuid():N}";
-    private readonly AmazonS3Client[] _clients = [s3.Gateways[0].Connect(s3.User), s3.Gateways[1].Connect(s3.User, isHttps: true)];
-
-    private AmazonS3Client Client => _clients[0];
-
-    public async ValueTask InitializeAsync() => await Client.PutBucketAsync(_bucket);
-
-    public ValueTask DisposeAsync()
-    {
-        _anonymous.Dispose();
-        Array.ForEach(_clients, static client => client.Dispose());
-        return ValueTask.CompletedTask;
-    }
-
     [Theory]
     [InlineData(0, 0)]
     [InlineData(0, 4096)]
@@ -67,17 +26,17 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
     {
         const string Key = "a b/+ü%2F&=?😀";
         byte[] data = RandomNumberGenerator.GetBytes(size);
-        using TransferUtility transfer = new(_clients[writer]);
-        await transfer.UploadAsync(new MemoryStream(data), _bucket, Key);
-        await _clients[writer].CopyObjectAsync(_bucket, Key, _bucket, "copy");
+        using TransferUtility transfer = new(Clients[writer]);
+        await transfer.UploadAsync(new MemoryStream(data), Name, Key);
+        await Clients[writer].CopyObjectAsync(Name, Key, Name, "copy");
 
-        Assert.Equal([Key, "copy"], (await _clients[1 - writer].ListObjectsAsync(_bucket)).S3Objects.Select(static o => o.Key));
-        Assert.Equal(data, await ReadAsync(_clients[1 - writer], new() { Key = "copy", ChecksumMode = ChecksumMode.ENABLED }));
+        Assert.Equal([Key, "copy"], (await Clients[1 - writer].ListObjectsAsync(Name)).S3Objects.Select(static o => o.Key));
+        Assert.Equal(data, await ReadAsync(Clients[1 - writer], new() { Key = "copy", ChecksumMode = ChecksumMode.ENABLED }));
         Assert.Equal(data[(size / 3)..], await ReadAsync(Client, new() { Key = Key, ByteRange = size == 0 ? null : new(size / 3, size) }));
         DeleteObjectsResponse deleted =
-            await Client.DeleteObjectsAsync(new() { BucketName = _bucket, Objects = [new() { Key = Key }, new() { Key = "copy" }] });
+            await Client.DeleteObjectsAsync(new() { BucketName = Name, Objects = [new() { Key = Key }, new() { Key = "copy" }] });
         Assert.Equal(2, deleted.DeletedObjects.Count);
-        await Client.DeleteBucketAsync(_bucket);
+        await Client.DeleteBucketAsync(Name);
     }
 
     [Theory]
@@ -85,15 +44,15 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
     [InlineData(true)]
     public async Task The_SDK_for_Node_completes_its_tour(bool isHttps)
     {
-        ImmutableCredentials key = await s3.User.GetCredentialsAsync();
+        ImmutableCredentials key = await S3.User.GetCredentialsAsync();
         const string Command =
             "cd \"$0\"; until [ -e Cluster.sln ]; do cd ..; done; NODE_PATH=artifacts/node/node_modules node docs/samples/s3.js $1";
         ProcessResult result = await CairnExecutable.RunAsync(
-            "/bin/sh", ["-c", Command, AppContext.BaseDirectory, _bucket],
+            "/bin/sh", ["-c", Command, AppContext.BaseDirectory, Name],
             new Dictionary<string, string>
             {
                 ["AWS_ACCESS_KEY_ID"] = key.AccessKey, ["AWS_SECRET_ACCESS_KEY"] = key.SecretKey, ["AWS_REGION"] = "eu-west-1",
-                ["AWS_ENDPOINT_URL"] = s3.Gateways[0].GetUrl(isHttps), ["NODE_TLS_REJECT_UNAUTHORIZED"] = "0",
+                ["AWS_ENDPOINT_URL"] = S3.Gateways[0].GetUrl(isHttps), ["NODE_TLS_REJECT_UNAUTHORIZED"] = "0",
             });
         Assert.Equal("second creation: PreconditionFailed\ndeleted: stream, two parts\n", result.EnsureSuccess().Output);
     }
@@ -103,24 +62,24 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
     {
         await AllowAnyoneAsync();
         await PutAsync("a/b", "x");
-        Assert.Equal("OK", await SendAsync("GET", "/a/b", null, $"host: {_bucket}.s3.test"));
+        Assert.Equal("OK", await SendAsync("GET", "/a/b", null, $"host: {Name}.s3.test"));
 
-        await ClusterWaits.WaitForLogAsync(Path.Combine(s3.Cluster.DataDirectory, "log", "s3-7480.log"), $"GetObject /{_bucket}/a/b 200");
-        Assert.Matches(@"ceph_rgw_op_get_obj_ops\S* [1-9]", await _anonymous.GetStringAsync($"http://{s3.Cluster.Address}:7482/metrics"));
+        await ClusterWaits.WaitForLogAsync(Path.Combine(S3.Cluster.DataDirectory, "log", "s3-7480.log"), $"GetObject /{Name}/a/b 200");
+        Assert.Matches(@"ceph_rgw_op_get_obj_ops\S* [1-9]", await Anonymous.GetStringAsync($"http://{S3.Cluster.Address}:7482/metrics"));
     }
 
     [Fact]
     public async Task Default_encryption_hides_the_data_from_the_OSDs_but_not_from_another_gateway()
     {
-        await s3.Cluster.CairnAsync("encryption", "recovery-key", "create", Path.Combine(s3.Cluster.DataDirectory, "recovery.key"));
+        await S3.Cluster.CairnAsync("encryption", "recovery-key", "create", Path.Combine(S3.Cluster.DataDirectory, "recovery.key"));
         ServerSideEncryptionRule rule =
             new() { ServerSideEncryptionByDefault = new() { ServerSideEncryptionAlgorithm = ServerSideEncryptionMethod.AES256 } };
         await Client.PutBucketEncryptionAsync(
-            new() { BucketName = _bucket, ServerSideEncryptionConfiguration = new() { ServerSideEncryptionRules = [rule] } });
+            new() { BucketName = Name, ServerSideEncryptionConfiguration = new() { ServerSideEncryptionRules = [rule] } });
         await PutAsync("k", new string('x', 70_000));
 
-        Assert.Equal(Enumerable.Repeat((byte)'x', 70_000), await ReadAsync(_clients[1], new() { Key = "k" }));
-        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        Assert.Equal(Enumerable.Repeat((byte)'x', 70_000), await ReadAsync(Clients[1], new() { Key = "k" }));
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         byte[] stored = await (await OpenDataPoolAsync(cluster)).ReadAsync(Assert.Single(await ListPiecesAsync(cluster)));
         Assert.Equal(-1, stored.AsSpan().IndexOf("xxxxxxxx"u8));
     }
@@ -128,11 +87,11 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
     [Fact]
     public async Task Exactly_one_of_100_clients_takes_a_lock_even_after_a_delete_marker()
     {
-        await Client.PutBucketVersioningAsync(new() { BucketName = _bucket, VersioningConfig = new() { Status = VersionStatus.Enabled } });
-        await Client.DeleteObjectAsync(_bucket, "lock");
+        await Client.PutBucketVersioningAsync(new() { BucketName = Name, VersioningConfig = new() { Status = VersionStatus.Enabled } });
+        await Client.DeleteObjectAsync(Name, "lock");
 
         string?[] errors = await Task.WhenAll(Enumerable.Range(0, 100).Select(i => GetErrorAsync(
-            _clients[i % 2].PutObjectAsync(new() { BucketName = _bucket, Key = "lock", ContentBody = $"{i}", IfNoneMatch = "*" }))));
+            Clients[i % 2].PutObjectAsync(new() { BucketName = Name, Key = "lock", ContentBody = $"{i}", IfNoneMatch = "*" }))));
 
         Assert.Equal([null, .. Enumerable.Repeat("PreconditionFailed", 99)], errors.Order());
     }
@@ -143,11 +102,11 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
         await PutAsync("secret", "x");
         DateTime expiry = DateTime.UtcNow.AddDays(1);
         string url = await Client.GetPreSignedURLAsync(
-            new() { BucketName = _bucket, Key = "in", Verb = HttpVerb.PUT, Protocol = Protocol.HTTP, Expires = expiry });
+            new() { BucketName = Name, Key = "in", Verb = HttpVerb.PUT, Protocol = Protocol.HTTP, Expires = expiry });
         using HttpClient http = new(new SocketsHttpHandler { UseProxy = false });
         Assert.Equal(HttpStatusCode.OK, (await http.PutAsync(url, new ByteArrayContent([1]))).StatusCode);
 
-        http.DefaultRequestHeaders.Add("x-amz-copy-source", $"{_bucket}/secret");
+        http.DefaultRequestHeaders.Add("x-amz-copy-source", $"{Name}/secret");
 
         Assert.Equal(HttpStatusCode.Forbidden, (await http.PutAsync(url, null)).StatusCode);
         Assert.Equal([1], await ReadAsync(Client, new() { Key = "in" }));
@@ -158,16 +117,16 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
     {
         byte[] data = RandomNumberGenerator.GetBytes((4 << 20) + 77);
         string key = Convert.ToBase64String(RandomNumberGenerator.GetBytes(32));
-        await _clients[1].PutObjectAsync(new()
+        await Clients[1].PutObjectAsync(new()
         {
-            BucketName = _bucket, Key = "k", InputStream = new MemoryStream(data), ServerSideEncryptionCustomerProvidedKey = key,
+            BucketName = Name, Key = "k", InputStream = new MemoryStream(data), ServerSideEncryptionCustomerProvidedKey = key,
             ServerSideEncryptionCustomerMethod = ServerSideEncryptionCustomerMethod.AES256,
         });
 
-        Assert.Equal("InvalidRequest", await GetErrorAsync(_clients[1].GetObjectAsync(_bucket, "k")));
+        Assert.Equal("InvalidRequest", await GetErrorAsync(Clients[1].GetObjectAsync(Name, "k")));
         foreach ((int first, int last) in new[] { (0, 0), (65_519, 65_520), (65_520, 3 << 20), (4_193_279, data.Length - 1) })
         {
-            Assert.Equal(data[first..(last + 1)], await ReadAsync(_clients[1], new()
+            Assert.Equal(data[first..(last + 1)], await ReadAsync(Clients[1], new()
             {
                 Key = "k", ByteRange = new(first, last), ServerSideEncryptionCustomerProvidedKey = key,
                 ServerSideEncryptionCustomerMethod = ServerSideEncryptionCustomerMethod.AES256,
@@ -179,13 +138,13 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
     public async Task A_quota_and_a_suspension_apply_to_the_next_request()
     {
         await PutAsync("old", "123456");
-        await s3.Cluster.CairnAsync("s3", "quota", "bucket", _bucket, "--max-size", "10");
+        await S3.Cluster.CairnAsync("s3", "quota", "bucket", Name, "--max-size", "10");
         Assert.Equal("QuotaExceeded", await GetErrorAsync(PutAsync("new", "12345", 1)));
         await PutAsync("old", "1234567890");
 
-        using AmazonS3Client bob = s3.Gateways[0].Connect(await GatewayProcess.CreateUserAsync(s3.Cluster, "bob"));
+        using AmazonS3Client bob = S3.Gateways[0].Connect(await GatewayProcess.CreateUserAsync(S3.Cluster, "bob"));
         await bob.ListBucketsAsync();
-        await s3.Cluster.CairnAsync("s3", "user", "suspend", "bob");
+        await S3.Cluster.CairnAsync("s3", "user", "suspend", "bob");
         Assert.Equal("UserSuspended", await GetErrorAsync(bob.ListBucketsAsync()));
     }
 
@@ -205,13 +164,13 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
             isLast = writers.IsCompleted;
             string[] before = [.. written];
             string[] listed =
-                await Client.Paginators.ListObjectsV2(new() { BucketName = _bucket }).S3Objects.Select(static o => o.Key).ToArrayAsync();
+                await Client.Paginators.ListObjectsV2(new() { BucketName = Name }).S3Objects.Select(static o => o.Key).ToArrayAsync();
             Assert.Empty(before.Except(listed));
             Assert.Equal(listed.Distinct().Order(StringComparer.Ordinal), listed);
         }
 
         await writers;
-        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         PoolContext index = await cluster.OpenPoolAsync("s3");
         string prefix = $"index.{(await OpenBucketAsync(cluster, new())).Record.Id}.";
         await Hang.UntilAsync(
@@ -221,17 +180,17 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
     [Fact]
     public async Task A_new_certificate_is_used_without_a_restart_and_a_broken_one_is_not()
     {
-        s3.Gateways[0].WriteCertificate("second");
+        S3.Gateways[0].WriteCertificate("second");
         Assert.Equal("CN=second", await GetSubjectAsync());
-        await File.WriteAllTextAsync(s3.Gateways[0].CertificatePath, "half a file");
+        await File.WriteAllTextAsync(S3.Gateways[0].CertificatePath, "half a file");
         Assert.Equal("CN=second", await GetSubjectAsync());
-        await Hang.UntilAsync(() => GetHealthAsync(), health => health.Contains(s3.Gateways[0].CertificatePath, StringComparison.Ordinal));
-        s3.Gateways[0].WriteCertificate("third");
+        await Hang.UntilAsync(() => GetHealthAsync(), health => health.Contains(S3.Gateways[0].CertificatePath, StringComparison.Ordinal));
+        S3.Gateways[0].WriteCertificate("third");
         Assert.Equal("CN=third", await GetSubjectAsync());
 
         async Task<string> GetSubjectAsync()
         {
-            using TcpClient tcp = new(s3.Cluster.Address, new Uri(s3.Gateways[0].GetUrl(isHttps: true)).Port);
+            using TcpClient tcp = new(S3.Cluster.Address, new Uri(S3.Gateways[0].GetUrl(isHttps: true)).Port);
             await using SslStream tls = new(tcp.GetStream(), false, (_, _, _, _) => true);
             await tls.AuthenticateAsClientAsync("s3");
             return tls.RemoteCertificate!.Subject;
@@ -248,12 +207,12 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
         foreach (int victim in (int[])[0, 1])
         {
             await MakeProgressAsync();
-            await s3.Gateways[victim].DisposeAsync();
-            await s3.Cluster.DevAsync("kill", $"osd.{victim}");
+            await S3.Gateways[victim].DisposeAsync();
+            await S3.Cluster.DevAsync("kill", $"osd.{victim}");
             await MakeProgressAsync();
-            await s3.Cluster.DevAsync("start", $"osd.{victim}");
-            await s3.Gateways[victim].StartAsync();
-            await s3.Cluster.WaitForCleanAsync();
+            await S3.Cluster.DevAsync("start", $"osd.{victim}");
+            await S3.Gateways[victim].StartAsync();
+            await S3.Cluster.WaitForCleanAsync();
         }
 
         await stop.CancelAsync();
@@ -277,7 +236,7 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
                 try
                 {
                     await (request is null ? Task.CompletedTask : PutAsync($"{key}", $"{value}".PadRight(value % 8 * 1000), worker % 2));
-                    request ??= new(KeyAction.Read, await ReadValueAsync(_clients[worker % 2], $"{key}"), started);
+                    request ??= new(KeyAction.Read, await ReadValueAsync(Clients[worker % 2], $"{key}"), started);
                     request.Ended = Interlocked.Increment(ref ticks);
                 }
                 catch (HttpRequestException e) when (e.HttpRequestError == HttpRequestError.ConnectionError
@@ -297,34 +256,5 @@ public sealed partial class GatewayTests(GatewayFixture s3) : IClassFixture<Gate
                 }
             }
         }
-    }
-
-    private static async Task<string?> GetErrorAsync(Task request) =>
-        ((AmazonS3Exception?)await Record.ExceptionAsync(() => request))?.ErrorCode;
-
-    private async Task<bool> IsServingAsync(int gateway) => await Record.ExceptionAsync(() => _clients[gateway].ListBucketsAsync()) is null;
-
-    private Task<PutObjectResponse> PutAsync(string key, string body, int gateway = 0) =>
-        _clients[gateway].PutObjectAsync(new() { BucketName = _bucket, Key = key, ContentBody = body });
-
-    private async Task<int> ReadValueAsync(AmazonS3Client client, string key)
-    {
-        try
-        {
-            return int.Parse(await ReadAsync(client, new() { Key = key }), null);
-        }
-        catch (NoSuchKeyException)
-        {
-            return 0;
-        }
-    }
-
-    private async Task<byte[]> ReadAsync(AmazonS3Client client, GetObjectRequest request)
-    {
-        request.BucketName = _bucket;
-        using GetObjectResponse response = await client.GetObjectAsync(request);
-        using MemoryStream data = new();
-        await response.ResponseStream.CopyToAsync(data);
-        return data.ToArray();
     }
 }

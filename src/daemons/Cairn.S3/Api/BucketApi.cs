@@ -66,7 +66,7 @@ internal static class BucketApi
     public static async Task DeleteAsync(S3Call call)
     {
         call.Authorize("DeleteBucket");
-        await call.Bucket.RemoveAsync(call.Token);
+        await call.Bucket.RemoveAsync();
     }
 
     public static Task GetLocationAsync(S3Call call)

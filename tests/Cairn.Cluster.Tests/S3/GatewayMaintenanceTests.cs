@@ -6,8 +6,8 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests.S3;
 
-// This part tests multipart uploads, garbage collection and lifecycle rules.
-public sealed partial class GatewayTests
+/// <summary>Tests multipart uploads, garbage collection and lifecycle rules.</summary>
+public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase(s3)
 {
     [Fact]
     public async Task A_lifecycle_rule_frees_an_abandoned_upload_and_expired_objects_and_hides_no_other_key()
@@ -15,8 +15,8 @@ public sealed partial class GatewayTests
         string id = (await UploadPartAsync("tmp/upload")).UploadId;
         string[] kept = [.. Enumerable.Range(10, 30).Select(static i => $"a{i}")];
         await Task.WhenAll(kept.SelectMany(key => (Task[])[PutAsync(key, "x"), PutAsync($"tmp/{key}", new string('x', 5000))]));
-        Assert.Contains(id, await s3.Cluster.CairnAsync("s3", "uploads", _bucket), StringComparison.Ordinal);
-        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        Assert.Contains(id, await S3.Cluster.CairnAsync("s3", "uploads", Name), StringComparison.Ordinal);
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         Assert.Equal(kept.Length + 1, (await ListPiecesAsync(cluster)).Length);
         LifecycleRule rule = new()
         {
@@ -24,7 +24,7 @@ public sealed partial class GatewayTests
             Status = LifecycleRuleStatus.Enabled, Expiration = new() { Days = 1 },
             AbortIncompleteMultipartUpload = new() { DaysAfterInitiation = 1 },
         };
-        await Client.PutLifecycleConfigurationAsync(_bucket, new() { Rules = [rule] });
+        await Client.PutLifecycleConfigurationAsync(Name, new() { Rules = [rule] });
 
         await MaintainUntilAsync(async () =>
         {
@@ -38,7 +38,7 @@ public sealed partial class GatewayTests
     public async Task An_upload_that_stalls_until_its_data_is_collected_fails_and_leaves_nothing()
     {
         await AllowAnyoneAsync();
-        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         Task<string> put = PutWithPauseAsync(cluster, () => MaintainUntilAsync(async () => await ListPiecesAsync(cluster) is []));
 
         Assert.Equal("RequestTimeout", await put);
@@ -54,13 +54,13 @@ public sealed partial class GatewayTests
             CompleteMultipartUploadRequest upload = await UploadPartAsync(key);
             Task<CompleteMultipartUploadResponse> completion = Client.CompleteMultipartUploadAsync(upload);
             await (key == "0" ? completion : Task.CompletedTask);
-            string? abort = await GetErrorAsync(_clients[1].AbortMultipartUploadAsync(_bucket, key, upload.UploadId));
+            string? abort = await GetErrorAsync(Clients[1].AbortMultipartUploadAsync(Name, key, upload.UploadId));
 
             Assert.Equal([null, "NoSuchUpload"], ((string?[])[abort, await GetErrorAsync(completion)]).Order());
             Assert.Equal(abort is not null, (await ListKeysAsync()).Contains(key));
             if (abort is not null)
             {
-                Assert.Equal((await completion).ETag, (await _clients[1].CompleteMultipartUploadAsync(upload)).ETag);
+                Assert.Equal((await completion).ETag, (await Clients[1].CompleteMultipartUploadAsync(upload)).ETag);
                 Assert.Equal(new byte[12_345], await ReadAsync(Client, new() { Key = key }));
             }
         }
@@ -70,7 +70,7 @@ public sealed partial class GatewayTests
     public async Task A_completion_is_refused_if_the_configuration_has_changed_since_it_began()
     {
         string id = (await UploadPartAsync("k")).UploadId;
-        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         Bucket bucket = await OpenBucketAsync(cluster, new() { InlineBytes = 0, InlineParts = 0 });
         await AllowAnyoneAsync();
 
@@ -84,8 +84,8 @@ public sealed partial class GatewayTests
     [Fact]
     public async Task A_listing_finds_the_live_key_behind_many_shards_of_delete_markers()
     {
-        await Client.PutBucketVersioningAsync(new() { BucketName = _bucket, VersioningConfig = new() { Status = VersionStatus.Enabled } });
-        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        await Client.PutBucketVersioningAsync(new() { BucketName = Name, VersioningConfig = new() { Status = VersionStatus.Enabled } });
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         Bucket bucket = await OpenBucketAsync(cluster, new() { ShardWeight = 2000 });
         for (int i = 0; i < 200; i++)
         {
@@ -94,7 +94,7 @@ public sealed partial class GatewayTests
 
         await Task.WhenAll(PutAsync("100a", "x"), PutAsync("live", "x"));
         Assert.Equal(["100a", "live"], await ListKeysAsync());
-        Assert.Equal(200, (await Client.ListVersionsAsync(_bucket)).Versions.Count(static v => v.IsDeleteMarker == true));
+        Assert.Equal(200, (await Client.ListVersionsAsync(Name)).Versions.Count(static v => v.IsDeleteMarker == true));
     }
 
     [Fact]
@@ -102,19 +102,19 @@ public sealed partial class GatewayTests
     {
         CompleteMultipartUploadRequest upload = await UploadPartAsync("upload");
         await Task.WhenAll(PutAsync("large", new string('x', 5000)), PutAsync("small", "x"));
-        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
-        await s3.Cluster.CairnAsync("osd", "set", "full");
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        await S3.Cluster.CairnAsync("osd", "set", "full");
         try
         {
             await Hang.UntilAsync(async () => await GetErrorAsync(PutAsync($"{Guid.NewGuid()}", "x")) == "InsufficientCapacity");
-            await Client.AbortMultipartUploadAsync(_bucket, upload.Key, upload.UploadId);
-            await Task.WhenAll((await ListKeysAsync()).Select(key => Client.DeleteObjectAsync(_bucket, key)));
+            await Client.AbortMultipartUploadAsync(Name, upload.Key, upload.UploadId);
+            await Task.WhenAll((await ListKeysAsync()).Select(key => Client.DeleteObjectAsync(Name, key)));
             await MaintainUntilAsync(async () => await ListPiecesAsync(cluster) is []);
         }
         finally
         {
-            await s3.Cluster.CairnAsync("osd", "unset", "full");
-            await s3.Cluster.WaitForCleanAsync();
+            await S3.Cluster.CairnAsync("osd", "unset", "full");
+            await S3.Cluster.WaitForCleanAsync();
         }
 
         await Hang.UntilAsync(async () => await GetErrorAsync(PutAsync("again", "x")) is null);
@@ -124,7 +124,7 @@ public sealed partial class GatewayTests
     public async Task Small_objects_count_toward_the_size_of_their_pool()
     {
         await Task.WhenAll(Enumerable.Range(0, 10).Select(i => PutAsync($"{i}", new string('x', 4000))));
-        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         (PoolContext pool, Bucket bucket) = (await cluster.OpenPoolAsync("s3"), await OpenBucketAsync(cluster, new()));
 
         await MaintainUntilAsync(async () => (await pool.StatAsync($"index.{bucket.Record.Id}")).Size >= 40_000);
@@ -134,49 +134,11 @@ public sealed partial class GatewayTests
     public async Task Lost_data_is_an_error_for_the_client_and_appears_in_the_health()
     {
         await PutAsync("k", new string('x', 5000));
-        await using CairnClient cluster = await s3.Cluster.ConnectAsync();
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         string piece = Assert.Single(await ListPiecesAsync(cluster));
         await (await OpenDataPoolAsync(cluster)).RemoveAsync(piece);
 
-        Assert.Equal("InternalError", await GetErrorAsync(Client.GetObjectAsync(_bucket, "k")));
+        Assert.Equal("InternalError", await GetErrorAsync(Client.GetObjectAsync(Name, "k")));
         await Hang.UntilAsync(GetHealthAsync, health => health.Contains(piece, StringComparison.Ordinal));
-    }
-
-    private static async Task<PoolContext> OpenDataPoolAsync(CairnClient cluster) =>
-        (await cluster.OpenPoolAsync("bulk")).WithNamespace("s3");
-
-    private async Task<string> GetHealthAsync() => (await s3.Cluster.TryCairnAsync("health", "detail")).Output;
-
-    /// <summary>Runs a gateway whose days last a second. It would also collect any upload that takes longer.</summary>
-    private async Task MaintainUntilAsync(Func<Task<bool>> isDone)
-    {
-        await using GatewayProcess gateway = new(s3.Cluster, 7500, "--gc-delay", "1s", "--test-day", "1s");
-        await gateway.StartAsync();
-        await Hang.UntilAsync(isDone);
-        await gateway.StopAsync();
-    }
-
-    private async Task<Bucket> OpenBucketAsync(CairnClient cluster, BucketOptions options)
-    {
-        BucketStore store = await BucketStore.OpenAsync(cluster, options, default);
-        return store.Open((await (await store.Catalog.GetViewAsync()).FindBucketAsync(_bucket, default))!);
-    }
-
-    private async Task<string[]> ListPiecesAsync(CairnClient cluster)
-    {
-        string id = (await OpenBucketAsync(cluster, new())).Record.Id;
-        return await (await OpenDataPoolAsync(cluster)).ListObjectsAsync().Select(static piece => piece.Name)
-            .Where(name => name.StartsWith(id, StringComparison.Ordinal)).ToArrayAsync();
-    }
-
-    private async Task<string[]> ListKeysAsync() =>
-        [.. (await Client.ListObjectsAsync(_bucket)).S3Objects?.Select(static o => o.Key) ?? []];
-
-    private async Task<CompleteMultipartUploadRequest> UploadPartAsync(string key)
-    {
-        string id = (await Client.InitiateMultipartUploadAsync(_bucket, key)).UploadId;
-        UploadPartResponse part = await Client.UploadPartAsync(
-            new() { BucketName = _bucket, Key = key, UploadId = id, PartNumber = 1, InputStream = new MemoryStream(new byte[12_345]) });
-        return new() { BucketName = _bucket, Key = key, UploadId = id, PartETags = [new(1, part.ETag)] };
     }
 }
