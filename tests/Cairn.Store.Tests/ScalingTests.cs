@@ -127,6 +127,25 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
     });
 
     [Fact]
+    public async Task A_prefetch_completes_when_two_threads_poll_its_ring()
+    {
+        await using ObjectStore store = ObjectStore.Open(stores.Large.Copy(), Options);
+        (FaultRing ring, Random random) = (new(isPolled: false), new(1));
+        for (int round = 0; round < 300; round++)
+        {
+            StoreTransaction write = new();
+            for (int i = 0; i < 100; i++)
+            {
+                write.Add(new WriteData(GetId(random.Next(70_000)), 0, new byte[1]));
+            }
+
+            Task? prefetch = ring.RunOnLoop(() => store.Prefetch(Pg, write));
+            ring.CompleteOnTwoThreads();
+            await (prefetch ?? Task.CompletedTask).WaitAsync(TimeSpan.FromMinutes(5));
+        }
+    }
+
+    [Fact]
     public async Task After_a_prefetch_an_operation_reads_no_index()
     {
         (FaultStorage storage, AsyncLocal<bool> isClient, int reads) = (stores.Large.Copy(), new(), 0);

@@ -14,7 +14,7 @@ internal sealed class FaultRing(bool isPolled = true) : DiskRing
 {
     private const int IoError = 5;
 
-    private readonly ConcurrentQueue<Action> _pending = new();
+    private readonly ConcurrentQueue<(IRingWaiter Waiter, Func<int> Run)> _pending = new();
     private int _reads;
     private int _writes;
 
@@ -58,6 +58,31 @@ internal sealed class FaultRing(bool isPolled = true) : DiskRing
         }
     }
 
+    /// <summary>Completes the pending operations as the ring's loop and the commit thread can: at the same moment.</summary>
+    public void CompleteOnTwoThreads()
+    {
+        (IRingWaiter Waiter, int Result)[] done = [.. _pending.Select(static operation => (operation.Waiter, GetResult(operation.Run)))];
+        _pending.Clear();
+        int arrived = 0;
+        void Complete(int first)
+        {
+            for (Interlocked.Increment(ref arrived); Volatile.Read(ref arrived) < 2;)
+            {
+                Thread.SpinWait(1);
+            }
+
+            for (int i = first; i < done.Length; i += 2)
+            {
+                done[i].Waiter.OnCompleted(done[i].Result);
+            }
+        }
+
+        Thread other = new(() => Complete(1));
+        other.Start();
+        Complete(0);
+        other.Join();
+    }
+
     internal override void Read(FileLocation from, IoBuffer buffer, IRingWaiter waiter, bool usesPageCache = true)
     {
         Interlocked.Increment(ref _reads);
@@ -95,15 +120,15 @@ internal sealed class FaultRing(bool isPolled = true) : DiskRing
 
     internal override void Poll(int waitMs)
     {
-        while (_pending.TryDequeue(out Action? operation))
+        while (_pending.TryDequeue(out var operation))
         {
-            operation();
+            operation.Waiter.OnCompleted(GetResult(operation.Run));
         }
     }
 
     private void Enqueue(IRingWaiter waiter, Func<int> operation)
     {
-        _pending.Enqueue(() => waiter.OnCompleted(GetResult(operation)));
+        _pending.Enqueue((waiter, operation));
         if (isPolled)
         {
             ThreadPool.QueueUserWorkItem(_ => RunOnLoop(() => Poll(0)));

@@ -100,12 +100,13 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
             return;
         }
 
+        // While the ring's own thread is busy, the commit thread polls it too, so the reads can complete concurrently.
         int remaining = TakeMissing().Length;
         foreach (PageRange range in missing)
         {
             range.Read(ring, () =>
             {
-                if (--remaining == 0)
+                if (Interlocked.Decrement(ref remaining) == 0)
                 {
                     onRead();
                 }
