@@ -141,7 +141,7 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
 
             Task? prefetch = ring.RunOnLoop(() => store.Prefetch(Pg, write));
             ring.CompleteOnTwoThreads();
-            await (prefetch ?? Task.CompletedTask).WaitAsync(TimeSpan.FromMinutes(5));
+            await (prefetch ?? Task.CompletedTask).WaitAsync(Hang.Limit, TestContext.Current.CancellationToken);
         }
     }
 

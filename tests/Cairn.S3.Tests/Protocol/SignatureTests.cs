@@ -81,7 +81,9 @@ public sealed class SignatureTests
     {
         string[] lines = text.Split('\n'), first = lines[0].Split(' ', 2);
         Dictionary<string, string> headers = [];
-        Array.ForEach([.. lines[1..].Select(static line => line.Split(':', 2))], field => headers[field[0]] = field[^1]);
+
+        // White space around a value is not part of it (RFC 9110, section 5.5), and Kestrel removes it.
+        Array.ForEach([.. lines[1..].Select(static line => line.Split(':', 2))], field => headers[field[0]] = field[^1].Trim(' ', '\t'));
         S3Request request = new(first[0], first[^1], headers, ["s3.amazonaws.com"]);
         return (request, RequestSignature.Parse(request, nowMs)?.Verify(Secret));
     }
