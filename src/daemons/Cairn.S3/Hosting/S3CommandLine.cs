@@ -11,6 +11,7 @@ using Cairn.Daemons.Metrics;
 using Cairn.Metrics;
 using Cairn.Security;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.HttpOverrides;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -156,6 +157,7 @@ internal static class S3CommandLine
         builder.Services.AddSystemdNotifications();
         builder.Services.Configure<HostOptions>(static host => host.ShutdownTimeout = TimeSpan.FromSeconds(8));
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().UseSockets(static sockets => sockets.MaxReadBufferSize = 128 << 10);
+        builder.Services.AddSingleton<IMemoryPoolFactory<byte>>(new SocketBufferPool());
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
