@@ -161,7 +161,7 @@ public sealed class Bucket
         {
             while (SizeQuota.Account is not null && (await ListAsync(new(ListingKind.Uploads, 100), none)).Items is [_, ..] uploads)
             {
-                await Task.WhenAll(uploads.Select(upload => Uploads.AbortAsync(upload.Key, upload.Object!.Id, none)));
+                await Task.WhenAll(uploads.Select(upload => Uploads.AbortIfOpenAsync(upload.Key, upload.Object!.Id, none)));
             }
         });
     }

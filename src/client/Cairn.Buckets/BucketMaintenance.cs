@@ -149,7 +149,7 @@ public sealed class BucketMaintenance(BucketStore store)
             if (item?.Entry.Upload is { } upload && (upload.IsFinished || isRemoved))
             {
                 await (upload.IsFinished ? bucket.Uploads.CleanUpAsync(item.Key, item.Suffix, token)
-                    : bucket.Uploads.AbortAsync(item.Key, item.Suffix, token));
+                    : bucket.Uploads.AbortIfOpenAsync(item.Key, item.Suffix, token));
             }
             else if (item?.Entry.Garbage is { } garbage
                 && IsOlder(garbage.SinceMs, nowMs, garbage.IsPending ? store.Options.PendingTimeout : store.Options.GarbageDelay))

@@ -11,12 +11,9 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     /// <summary>The name of the pool for the catalog and the indexes, and of the namespace for data in any pool.</summary>
     public const string Name = "s3";
 
-    /// <summary>The time for which the usage of a user's other buckets is cached.</summary>
-    private static readonly TimeSpan UsageLifetime = TimeSpan.FromSeconds(10);
-
     private readonly BoundedCache<ShardMap> _maps = new(1024);
-    private readonly BoundedCache<Tuple<long, Dictionary<string, BucketUsage>>> _userUsage = new(256);
     private readonly BufferBudget _buffers = new(options.LargeBuffers);
+    private UserUsageCache? _userUsage;
 
     public S3Catalog Catalog { get; } = new(pool);
 
@@ -34,6 +31,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
     /// <summary>A manifest has up to 1 MB, and is needed for each range that a client reads.</summary>
     internal BoundedCache<Content> Manifests { get; } = new(16);
+
+    private UserUsageCache UserUsage => LazyInitializer.EnsureInitialized(ref _userUsage, () => new(client.Time, ScanUserAsync));
 
     /// <exception cref="CairnException">S3 has not been set up.</exception>
     public static async Task<BucketStore> OpenAsync(CairnClient client, BucketOptions options, CancellationToken token)
@@ -133,29 +132,15 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     }
 
     /// <summary>Keeps the cached usage of a user's buckets current with this process's own commits.</summary>
-    internal async Task RefreshUserUsageAsync(BucketRecord bucket)
-    {
-        BucketUsage total = await GetMap(bucket).GetTotalAsync(default);
-        Dictionary<string, BucketUsage> buckets = _userUsage.Find(bucket.Owner)?.Item2 ?? [];
-        lock (buckets)
-        {
-            buckets[bucket.Id] = total;
-        }
-    }
+    internal Task RefreshUserUsageAsync(BucketRecord bucket) =>
+        UserUsage.RefreshAsync(bucket.Owner, bucket.Id, async () => await GetMap(bucket).GetTotalAsync(default));
 
     /// <summary>Returns what can still be added to a bucket under its own quota and its owner's.</summary>
     internal async Task<BucketUsage> GetHeadroomAsync(BucketRecord bucket, UserRecord? owner, CancellationToken token)
     {
-        BucketUsage own = (bucket.Quota ?? owner?.Quota) is null ? default : await GetMap(bucket).GetTotalAsync(token), all = own;
-        if (owner?.Quota is not null)
-        {
-            Dictionary<string, BucketUsage> buckets = await GetUserUsageAsync(owner.Name, token);
-            lock (buckets)
-            {
-                all = buckets.Where(other => other.Key != bucket.Id).Aggregate(own, static (sum, other) => sum + other.Value);
-            }
-        }
-
+        // In this order, because a scan of the other buckets can take long.
+        BucketUsage others = owner?.Quota is null ? default : await UserUsage.GetOthersAsync(owner.Name, bucket.Id, token);
+        BucketUsage own = (bucket.Quota ?? owner?.Quota) is null ? default : await GetMap(bucket).GetTotalAsync(token), all = own + others;
         (BucketUsage a, BucketUsage b) = (GetLimit(bucket.Quota) - own, GetLimit(owner?.Quota) - all);
         return new(Math.Min(a.Objects, b.Objects), Math.Min(a.Bytes, b.Bytes));
 
@@ -188,28 +173,22 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
     private ShardMap GetMap(BucketRecord bucket) => _maps.Find(bucket.Id) ?? _maps.Add(bucket.Id, new ShardMap(pool, bucket.Id, options));
 
-    private async Task<Dictionary<string, BucketUsage>> GetUserUsageAsync(string user, CancellationToken token)
+    /// <summary>It cannot be canceled, because requests share it.</summary>
+    private async Task ScanUserAsync(string user)
     {
-        if (_userUsage.Find(user) is { } cached && client.Time.GetElapsedTime(cached.Item1) < UsageLifetime)
-        {
-            return cached.Item2;
-        }
-
         S3CatalogView view = await Catalog.GetViewAsync();
-        Dictionary<string, BucketUsage> usage = [];
-        await foreach (ReferenceRecord owned in Catalog.ListOwnedAsync(user, "", token))
+        await foreach (ReferenceRecord owned in Catalog.ListOwnedAsync(user, "", default))
         {
             try
             {
-                BucketRecord bucket = await view.FindBucketAsync(owned.Name, token) ?? throw S3Catalog.CreateNoSuchBucket(owned.Name);
-                usage[bucket.Id] = await GetMap(bucket).GetTotalAsync(token);
+                // The view is older than the list, so it can have another user's bucket of this name.
+                BucketRecord? bucket = await view.FindBucketAsync(owned.Name, default);
+                await (bucket?.Owner == user ? RefreshUserUsageAsync(bucket) : Task.CompletedTask);
             }
             catch (S3Exception e) when (e.Error == S3Error.NoSuchBucket)
             {
                 // It has just been removed.
             }
         }
-
-        return _userUsage.Add(user, Tuple.Create(client.Time.GetTimestamp(), usage)).Item2;
     }
 }

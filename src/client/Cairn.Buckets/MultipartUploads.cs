@@ -107,6 +107,19 @@ public readonly struct MultipartUploads(Bucket bucket)
         await CleanUpLaterAsync(key, id);
     }
 
+    /// <summary>Aborts an upload that was listed, unless its owner has finished it since.</summary>
+    public async Task AbortIfOpenAsync(string key, string id, CancellationToken token)
+    {
+        try
+        {
+            await AbortAsync(key, id, token);
+        }
+        catch (S3Exception e) when (e.Error == S3Error.NoSuchUpload)
+        {
+            // The others in the list still have to be aborted.
+        }
+    }
+
     /// <summary>Removes the entries of a finished upload, and discards the parts that it has not kept.</summary>
     internal async Task CleanUpAsync(string key, string id, CancellationToken token)
     {

@@ -1,4 +1,5 @@
 using Amazon.S3;
+using Amazon.S3.Model;
 using Cairn.Client;
 
 namespace Cairn.Cluster.Tests.S3;
@@ -127,11 +128,19 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
     public async Task Removing_a_bucket_does_not_free_the_quota_before_the_data_of_its_uploads()
     {
         await UploadPartAsync("k");
+        InitiateMultipartUploadResponse[] others =
+            await Task.WhenAll(Enumerable.Range(100, 400).Select(i => Client.InitiateMultipartUploadAsync(Name, $"{i}")));
         await S3.Cluster.CairnAsync("s3", "quota", "bucket", Name, "--max-size", "12000");
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         string piece = Assert.Single(await ListPiecesAsync(cluster));
+        Buckets.Bucket bucket = await OpenBucketAsync(cluster, new());
 
-        await Client.DeleteBucketAsync(Name);
+        // These aborts race with those of the removal, and must not end it early.
+        Task removal = Client.DeleteBucketAsync(Name);
+        await Parallel.ForEachAsync(
+            others, new ParallelOptions { MaxDegreeOfParallelism = 16 },
+            async (upload, token) => await bucket.Uploads.AbortIfOpenAsync(upload.Key, upload.UploadId, token));
+        await removal;
 
         PoolContext data = await OpenDataPoolAsync(cluster);
         await Assert.ThrowsAsync<ObjectNotFoundException>(() => data.StatAsync(piece));

@@ -49,7 +49,8 @@ internal static class BucketApi
         {
             // As in us-east-1, repeating the request succeeds, but only if the bucket is what was asked for.
             BucketRecord? old = await (await call.Gateway.Store.Catalog.GetViewAsync()).FindBucketAsync(name, call.Token);
-            Require(old?.Grants.Equals(bucket.Grants) == true, BucketAlreadyExists, "The bucket already exists with another ACL.");
+            Require(old is not null, SlowDown, "The bucket was being deleted. Send the request again.");
+            Require(old.Grants.Equals(bucket.Grants), BucketAlreadyExists, "The bucket already exists with another ACL.");
             Require(bucket.Documents.All(old.Documents.Contains), e.Error, "The bucket already exists with another configuration.");
         }
 

@@ -99,7 +99,7 @@ internal sealed class S3MaintenanceLoop(BucketStore store, BucketOptions options
         try
         {
             bool isDue = rules.Any(rule => rule.GetAbortTime(item.Key, listed.ModifiedMs, dayMs) <= nowMs);
-            await (isDue ? bucket.Uploads.AbortAsync(item.Key, listed.Id, token) : Task.CompletedTask);
+            await (isDue ? bucket.Uploads.AbortIfOpenAsync(item.Key, listed.Id, token) : Task.CompletedTask);
             return isDue;
         }
         catch (S3Exception e) when (e.Error == NoSuchUpload)
