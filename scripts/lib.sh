@@ -3,7 +3,7 @@
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 BIN=$ROOT/artifacts/bin
 # The names of the links to the multi-call executable.
-DAEMONS=(cairn-mon cairn-osd cairn-nbd cairn-csi cairn-s3)
+DAEMONS=(cairn-mon cairn-osd cairn-nbd cairn-csi cairn-s3 cairn-backup)
 
 export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_SKIP_FIRST_TIME_EXPERIENCE=1
 # MSBuild nodes that outlive a script keep its output pipe open, and CI waiting.

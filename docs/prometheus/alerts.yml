@@ -167,6 +167,13 @@ groups:
         annotations:
           summary: "An S3 gateway needs attention"
           command: "cairn health detail; journalctl -u cairn-s3"
+      - alert: CairnBackupFailing
+        expr: (ceph_health_detail{name=~"BACKUP_FAILING|BACKUP_SERVICE_DOWN"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Backups of volumes are late or failing"
+          command: "cairn health detail; cairn backup status"
       - alert: CairnDaemonCrashed
         expr: (ceph_health_detail{name="RECENT_CRASH"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m

@@ -29,12 +29,14 @@ internal static class ProjectDependencies
         ["Cairn.Testing"] = ["Cairn.Client"],
         ["Cairn.Volumes"] = ["Cairn.Client"],
         ["Cairn.Nbd"] = ["Cairn.Volumes", "Cairn.Daemons"],
-        ["Cairn.Admin"] = ["Cairn.Buckets", "Cairn.Client", "Cairn.Volumes", "Cairn.Hosting", "Cairn.Monitor.State"],
+        ["Cairn.Backups"] = ["Cairn.Volumes"],
+        ["Cairn.BackupService"] = ["Cairn.Admin", "Cairn.Daemons"],
+        ["Cairn.Admin"] = ["Cairn.Backups", "Cairn.Buckets", "Cairn.Client", "Cairn.Volumes", "Cairn.Hosting", "Cairn.Monitor.State"],
         ["Cairn.Buckets"] = ["Cairn.Client"],
         ["Cairn.S3"] = ["Cairn.Admin", "Cairn.Daemons"],
         ["Cairn.Csi"] = ["Cairn.Admin", "Cairn.Daemons"],
         ["Cairn.Cli"] = ["Cairn.Admin"],
-        ["Cairn.App"] = ["Cairn.Cli", "Cairn.Csi", "Cairn.Monitor", "Cairn.Nbd", "Cairn.Osd", "Cairn.S3"],
+        ["Cairn.App"] = ["Cairn.BackupService", "Cairn.Cli", "Cairn.Csi", "Cairn.Monitor", "Cairn.Nbd", "Cairn.Osd", "Cairn.S3"],
     };
 
     /// <summary>The pure projects: all of <c>src/core</c>.</summary>

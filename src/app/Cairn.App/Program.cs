@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Invocation;
 using Cairn;
 using Cairn.App;
+using Cairn.BackupService;
 using Cairn.Cli.Shell;
 using Cairn.Csi;
 using Cairn.Hosting;
@@ -34,6 +35,8 @@ switch (CurrentProcess.Name)
         return await RunDaemonAsync(CsiCommandLine.Build(), TimeSpan.FromSeconds(5));
     case "cairn-s3":
         return await RunDaemonAsync(S3CommandLine.Build(), TimeSpan.FromSeconds(10));
+    case "cairn-backup":
+        return await RunDaemonAsync(BackupCommandLine.Build(), TimeSpan.FromSeconds(10));
     default:
         return await CommandLine.RunAsync(args, StandardOutput.OpenText(), Console.Error);
 }

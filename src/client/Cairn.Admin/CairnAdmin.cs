@@ -81,6 +81,9 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <summary>Volumes across pools.</summary>
     public VolumeAdmin Volumes => new(_connection);
 
+    /// <summary>Backups of volumes.</summary>
+    public BackupAdmin Backups => new(_connection);
+
     /// <summary>The users, keys, quotas and buckets of the S3 gateway.</summary>
     public S3Admin S3 => new(_connection);
 

@@ -44,6 +44,19 @@ public sealed class VolumeTransfer
         CancellationToken cancellationToken = default) =>
         _importer.ImportImageAsync(name, input, options ?? new VolumeImportOptions(), progress, cancellationToken);
 
+    /// <summary>Creates a volume from its data. An interrupted import of the same name is replaced.</summary>
+    /// <param name="size">The size of the volume in bytes.</param>
+    /// <param name="extents">
+    /// The data and its offsets. Everything else reads as zeros. Up to 16 buffers are in use at a time, and must not be reused. If the
+    /// sequence throws an <see cref="IOException"/> that is not from this library, the volume is removed.
+    /// </param>
+    /// <param name="objectSize">See <see cref="VolumeInfo.ObjectSize"/>. 0 selects 4 MiB.</param>
+    /// <exception cref="VolumeExistsException">A volume with this name already exists.</exception>
+    public Task<VolumeInfo> ImportExtentsAsync(
+        string name, long size, IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> extents, int objectSize = 0,
+        IProgress<long>? progress = null, CancellationToken cancellationToken = default) =>
+        _importer.ImportExtentsAsync(name, size, extents, objectSize, progress, cancellationToken);
+
     /// <summary>
     /// Applies a diff to a volume whose content equals the diff's base snapshot, and creates the diff's end snapshot. A full
     /// diff creates the volume, or fills an empty one. An interrupted import of a diff is undone first.

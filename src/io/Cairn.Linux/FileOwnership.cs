@@ -40,4 +40,27 @@ public static class FileOwnership
             _ = Libc.fchmod(to, stat.Mode & Permissions & ~(keepsGroup ? 0 : GroupPermissions)); // Not every file system has modes.
         }
     }
+
+    /// <summary>
+    /// Makes root access files as the owner of a directory would. The owner can then use what root creates there, and cannot reach the
+    /// files of other users through symbolic links. The groups of this process still apply. Other users are not affected.
+    /// </summary>
+    /// <param name="work">It must stay on this thread.</param>
+    public static T RunAsOwner<T>(string directory, Func<T> work)
+    {
+        if (Libc.statx(AtCurrentDirectory, directory, 0, UserAndGroup, out FileStatus stat) != 0 || Libc.geteuid() != 0)
+        {
+            return work();
+        }
+
+        (uint group, uint user) = (Libc.setfsgid(stat.Group), Libc.setfsuid(stat.User));
+        try
+        {
+            return work();
+        }
+        finally
+        {
+            _ = (Libc.setfsuid(user), Libc.setfsgid(group));
+        }
+    }
 }

@@ -17,6 +17,12 @@ public static unsafe partial class Libc
     public static partial string? realpath(string path, nint buffer);
 
     [LibraryImport("libc")]
+    public static partial uint setfsuid(uint user);
+
+    [LibraryImport("libc")]
+    public static partial uint setfsgid(uint group);
+
+    [LibraryImport("libc")]
     public static partial uint geteuid();
 
     [LibraryImport("libc")]

@@ -29,9 +29,15 @@ public sealed class MarkdownPageTests
         [[ $(cairn health detail) != *OSDMAP_FLAGS* ]]
         """;
 
+    private const string BackupResults = """
+        [[ $(cairn volume ls vms) == *db-restored* && $(stat -c %s db.raw) == 1073741824 ]]
+        [[ $(cairn backup status) == *vms/db*standard* && -z $(find /srv/backups -name '*.start') ]]
+        """;
+
     [Theory]
     [InlineData("README.md")]
     [InlineData("docs/operations.md until Check cluster status", "docs/health.md", "docs/keys.md", "docs/linked.md")]
+    [InlineData("docs/operations.md until Check cluster status", "docs/backups.md")]
     public Task The_commands_in_the_documentation_work(params string[] pages) => RunAsync(pages);
 
     internal static async Task RunAsync(params string[] pages)
@@ -47,7 +53,8 @@ public sealed class MarkdownPageTests
         try
         {
             string script = Path.Combine(work.FullName, "script");
-            string results = pages.Length == 1 ? ReadmeResults : pages.Contains("docs/keys.md") ? KeysResults : OperationsResults;
+            string results = pages.Length == 1 ? ReadmeResults : pages.Contains("docs/keys.md") ? KeysResults
+                : pages.Contains("docs/backups.md") ? BackupResults : OperationsResults;
             await File.WriteAllTextAsync(script, $"{PageScript.Generate(root, pages)}at=results\n{results}\n");
             ProcessResult run = await CairnExecutable.RunAsync(
                 Path.Combine(AppContext.BaseDirectory, "Documentation/host"),

@@ -239,4 +239,13 @@ public sealed class AuthAdmin
             _monitors.Notify($"{entity} is not a client or a daemon of this cluster at present; check the name with 'cairn auth ls'");
         }
     }
+
+    /// <summary>Gives this host a certificate of a client that runs on several hosts, unless it has a valid one.</summary>
+    internal async Task<IssuedCertificate> IssueForServiceAsync(string client, string? tlsDirectory, CancellationToken token)
+    {
+        IssuedCertificate issued = await IssueAsync(
+            new CertificateRequest(EntityName.Parse(client), [], KeepOld: true), new(TlsDirectory, tlsDirectory, IfNeeded: true), token);
+        PemFile.WriteTrustedCas(issued.TlsDirectory, TrustedCas.Read(TlsDirectory));
+        return issued;
+    }
 }

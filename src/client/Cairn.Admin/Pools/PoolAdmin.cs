@@ -123,6 +123,21 @@ public sealed class PoolAdmin
             return false;
         }
     }
+
+    /// <summary>Opens a pool of a service, and creates it with the default layout if necessary.</summary>
+    internal async Task<PoolContext> OpenOrCreateAsync(string pool, CancellationToken token)
+    {
+        try
+        {
+            await CreateAsync(pool, cancellationToken: token);
+        }
+        catch (AdminException e) when (e.Reason == ErrorCode.PoolExists)
+        {
+            // The administrator or an earlier attempt has created it.
+        }
+
+        return await (await _monitors.GetClientAsync(token)).OpenPoolAsync(pool, token);
+    }
 }
 
 /// <summary>How a new pool stores its objects. A null value selects the cluster's default.</summary>

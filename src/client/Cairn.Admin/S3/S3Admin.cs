@@ -8,7 +8,6 @@ using Cairn.Buckets.Records;
 using Cairn.Client;
 using Cairn.Common;
 using Cairn.Messaging;
-using Cairn.Security;
 using Grpc.Core;
 
 namespace Cairn.Admin.S3;
@@ -46,9 +45,9 @@ public sealed class S3Admin
                 + "'cairn pool rename NAME s3', and to start without any buckets, run 'cairn pool create s3'");
         }
 
-        BucketStore store = new(client, await OpenOrCreateAsync(client, BucketStore.Name, cancellationToken), new());
+        BucketStore store = new(client, await new PoolAdmin(_monitors).OpenOrCreateAsync(BucketStore.Name, cancellationToken), new());
         long current = await store.Catalog.InitializeAsync(cancellationToken);
-        data ??= current == 0 ? await OpenOrCreateAsync(client, DefaultDataPool, cancellationToken)
+        data ??= current == 0 ? await new PoolAdmin(_monitors).OpenOrCreateAsync(DefaultDataPool, cancellationToken)
             : (await _monitors.GetMapAsync(cancellationToken)).Pools.ContainsKey(current) ? client.OpenPool(current)
             : throw new AdminException(ErrorCode.PoolNotFound, "the data pool has been removed; choose another with --data-pool");
 
@@ -67,11 +66,7 @@ public sealed class S3Admin
         await store.Catalog.ConfigureAsync(
             settings => (settings.DataPool, settings.MasterKey) = (data.PoolId, existing is null ? "" : settings.MasterKey),
             cancellationToken);
-        IssuedCertificate issued = await auth.IssueAsync(
-            new CertificateRequest(EntityName.Parse(Client), [], KeepOld: true),
-            new IssueOptions(auth.TlsDirectory, tlsDirectory, IfNeeded: true),
-            cancellationToken);
-        PemFile.WriteTrustedCas(issued.TlsDirectory, TrustedCas.Read(auth.TlsDirectory));
+        IssuedCertificate issued = await auth.IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
         return new(BucketStore.Name, data.PoolName, Client, issued.TlsDirectory);
     }
 
@@ -198,15 +193,6 @@ public sealed class S3Admin
             : [.. replies.Select(reply => DateTimeOffset.FromUnixTimeMilliseconds(reply.Ms) + time.GetElapsedTime(reply.At))];
     }
 
-    /// <summary>Shows a gateway's problems in the cluster's health for a minute, or until its next report.</summary>
-    /// <param name="instance">Identifies the gateway's process.</param>
-    /// <param name="problems">Up to eight sentences.</param>
-    public Task ReportProblemsAsync(string instance, IEnumerable<string> problems, CancellationToken cancellationToken = default)
-    {
-        Messaging.Wire.ReportProblemsRequest report = new() { Instance = instance, Problems = { problems } };
-        return _monitors.CallAsync((monitor, call) => monitor.ReportProblemsAsync(report, call), cancellationToken);
-    }
-
     private static S3Credentials CreateCredentials(string user) => new(
         user, RandomNumberGenerator.GetString("ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", 20),
         RandomNumberGenerator.GetString("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789", 40));
@@ -249,20 +235,6 @@ public sealed class S3Admin
         }
 
         return buckets;
-    }
-
-    private async Task<PoolContext> OpenOrCreateAsync(CairnClient client, string pool, CancellationToken token)
-    {
-        try
-        {
-            await new PoolAdmin(_monitors).CreateAsync(pool, cancellationToken: token);
-        }
-        catch (AdminException e) when (e.Reason == ErrorCode.PoolExists)
-        {
-            // The administrator or an earlier attempt has created it.
-        }
-
-        return await client.OpenPoolAsync(pool, token);
     }
 
     private async Task<T> RunAsync<T>(Func<BucketStore, Task<T>> work, CancellationToken token)

@@ -34,6 +34,15 @@ public sealed class ClusterAdmin
         return ClusterHealth.From(await _monitors.CallAsync((m, call) => m.HealthAsync(request, call), cancellationToken));
     }
 
+    /// <summary>Shows a service's problems in the cluster's health for a minute, or until its next report.</summary>
+    /// <param name="problems">Up to eight sentences.</param>
+    public Task ReportProblemsAsync(IEnumerable<string> problems, CancellationToken cancellationToken = default)
+    {
+        string instance = $"{System.Net.Dns.GetHostName()} (process {Environment.ProcessId})";
+        ReportProblemsRequest report = new() { Instance = instance, Problems = { problems } };
+        return _monitors.CallAsync((monitor, call) => monitor.ReportProblemsAsync(report, call), cancellationToken);
+    }
+
     /// <summary>Mutes a health check, so that it does not affect the cluster's health status.</summary>
     /// <param name="duration">Zero means no time limit.</param>
     /// <param name="sticky">Whether the check stays muted even if it gets worse, or clears and recurs.</param>

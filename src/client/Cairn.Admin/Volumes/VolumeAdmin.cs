@@ -196,6 +196,30 @@ public sealed class VolumeAdmin
             .Transfer.ImportAsync(path.Name, input, options, count, cancellationToken);
     }
 
+    /// <summary>Copies a snapshot, or one instant of a volume, to a new volume that does not depend on it. Holes stay holes.</summary>
+    /// <remarks>An interrupted copy cannot be opened until it is repeated. Snapshots, labels and limits are not copied.</remarks>
+    public async Task<VolumeInfo> CopyAsync(
+        VolumePath from, VolumePath to, TransferCounter count, CancellationToken cancellationToken = default)
+    {
+        const int ChunkBytes = 4 << 20, ReadsInFlight = 8;
+        VolumePool volumes = await OpenPoolAsync(from.Pool, cancellationToken);
+        VolumePool destination = await OpenPoolAsync(to.Pool, cancellationToken);
+        await using Volume source = await (from.Snapshot is null
+            ? volumes.Snapshots.OpenTemporaryAsync(from.Name, cancellationToken)
+            : volumes.Snapshots.OpenAsync(from.Name, from.Snapshot, cancellationToken));
+        IAsyncEnumerable<(long, ReadOnlyMemory<byte>)> extents = source.MapChangesAsync(null, 0, source.Size, cancellationToken)
+            .SelectMany(static e =>
+                Enumerable.Sequence(0, e.Length - 1, ChunkBytes).Select(at => (Offset: e.Offset + at, Left: e.Length - at)))
+            .SelectPipelinedAsync(ReadsInFlight, async chunk =>
+            {
+                Memory<byte> data = new byte[Math.Min(chunk.Left, ChunkBytes)];
+                await source.ReadAsync(chunk.Offset, data, cancellationToken);
+                return (chunk.Offset, (ReadOnlyMemory<byte>)data);
+            });
+        return await destination.Transfer.ImportExtentsAsync(
+            to.Name, source.Size, extents, source.Info.ObjectSize, count, cancellationToken);
+    }
+
     private static string? GetPoolProblem(OsdMap map, string name)
     {
         Pool? pool = map.FindPool(name);

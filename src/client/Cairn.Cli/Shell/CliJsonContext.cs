@@ -17,6 +17,7 @@ using Cairn.Admin.Pools;
 using Cairn.Admin.S3;
 using Cairn.Admin.Status;
 using Cairn.Admin.Support;
+using Cairn.Backups;
 using Cairn.Cli.Commands;
 using Cairn.Cli.Volumes;
 
@@ -24,6 +25,7 @@ namespace Cairn.Cli.Shell;
 
 /// <summary>The types that are printed as JSON, including the elements of lists. Property names use snake_case, as in Ceph.</summary>
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower)]
+[JsonSerializable(typeof(BackupTarget))]
 [JsonSerializable(typeof(BalanceResult))]
 [JsonSerializable(typeof(BalancerStatus))]
 [JsonSerializable(typeof(BenchReport))]
@@ -77,6 +79,12 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(WaitResultView))]
 [JsonSerializable(typeof(IReadOnlyList<AttachedVolumeView>))]
 [JsonSerializable(typeof(IReadOnlyList<AutoscalePlan>))]
+[JsonSerializable(typeof(IReadOnlyList<BackupInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<BackupPolicy>))]
+[JsonSerializable(typeof(IReadOnlyList<BackupResult>))]
+[JsonSerializable(typeof(IReadOnlyList<BackupStatus>))]
+[JsonSerializable(typeof(IReadOnlyList<BackupTarget>))]
+[JsonSerializable(typeof(IReadOnlyList<BackupVerification>))]
 [JsonSerializable(typeof(IReadOnlyList<CentralOption>))]
 [JsonSerializable(typeof(IReadOnlyList<ClientInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<CrashInfo>))]

@@ -219,7 +219,7 @@ internal static class VolumeCommands
         : to.Pool == old.Pool && to.Snapshot is null ? to.Name
         : throw new AdminException(
             ErrorCode.InvalidArgument,
-            "cannot move a volume to another pool by renaming it; copy it with 'cairn volume export' and 'cairn volume import'");
+            "cannot move a volume to another pool by renaming it; copy it with 'cairn volume cp'");
 
     private static VolumeSettings ParseSetting(string variable, string value)
     {

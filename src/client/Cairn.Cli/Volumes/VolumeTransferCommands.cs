@@ -7,11 +7,20 @@ using static Cairn.Cli.Volumes.VolumeCommands;
 
 namespace Cairn.Cli.Volumes;
 
-/// <summary>`cairn volume export` and `import` for raw images, and `export-diff` and `import-diff` for diffs.</summary>
+/// <summary>`cairn volume cp`, `export` and `import` for raw images, and `export-diff` and `import-diff` for diffs.</summary>
 internal static class VolumeTransferCommands
 {
     public static Command[] All =>
     [
+        Define(
+            "cp", "Copy a snapshot, or a point in time of a volume that is in use, to a new and independent volume in any pool.",
+            Source, PathOf("copy", "Volume to create, as POOL/NAME."),
+            async (cli, source, copy) =>
+            {
+                TransferView moved =
+                    await TransferProgress.RunAsync(cli, source.Name, count => cli.Admin.Volumes.CopyAsync(source, copy, count, cli.Token));
+                await ShowTransfer(cli, moved, $"copied {source} to {copy}: {moved.Throughput}");
+            }),
         Define(
             "export", "Export a point-in-time copy of a volume as a sparse raw image, even while the volume is in use.",
             Source, Destination, Since, Flag("--diff", "Export the entire volume in diff format, as 'cairn volume export-diff' does."),
@@ -65,6 +74,9 @@ internal static class VolumeTransferCommands
 
     private static Parameter<string> Since => Text("--from SNAPSHOT", "Export only the changes made since this snapshot, in diff format.");
 
+    public static Task ShowTransfer(Invocation cli, TransferView moved, string message) =>
+        cli.Show(new VolumeTransferView(message, moved.Bytes, moved.Seconds), _ => [message]);
+
     private static Parameter<string> Input(string description) =>
         Value("file", description, static text => ParseLocalPath(text) is var path && path != "-" && Directory.Exists(path)
         ? throw Usage($"{path} is a directory, not an image file; to upload its files as objects, use 'cairn put -r'")
@@ -80,9 +92,6 @@ internal static class VolumeTransferCommands
             ? Task.CompletedTask
             : ShowTransfer(cli, moved, $"exported {result.Volume}: {moved.Throughput}; {(result.Replaced ? "replaced" : "wrote")} {path}"));
     }
-
-    private static Task ShowTransfer(Invocation cli, TransferView moved, string message) =>
-        cli.Show(new VolumeTransferView(message, moved.Bytes, moved.Seconds), _ => [message]);
 }
 
 /// <summary>The result of an export or an import.</summary>

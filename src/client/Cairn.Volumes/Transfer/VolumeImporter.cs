@@ -18,6 +18,14 @@ internal sealed class VolumeImporter(VolumePool pool)
             cancellationToken).NoContext();
     }
 
+    public async Task<VolumeInfo> ImportExtentsAsync(
+        string name, long size, IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> extents, int objectSize,
+        IProgress<long>? progress, CancellationToken cancellationToken) => await RunAsync(
+        await pool.BeginJobAsync(name, CreateCommand(size, objectSize, newSnapshot: null, force: false), cancellationToken).NoContext(),
+        job => ApplyAsync(
+            job.Volume, extents.Select(static e => new DiffRecord(e.Offset, e.Data.Length, e.Data)), progress, cancellationToken),
+        cancellationToken).NoContext();
+
     public async Task<DiffImportResult> ImportDiffAsync(
         string name, Stream input, bool force, IProgress<long>? progress, CancellationToken cancellationToken)
     {

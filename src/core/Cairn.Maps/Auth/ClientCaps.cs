@@ -12,6 +12,9 @@ public sealed record ClientCaps(string Mon, string Osd)
     /// <summary>The client that grants capabilities to others. It has all capabilities unless the map restricts them.</summary>
     public const string Administrator = "client.admin";
 
+    /// <summary>The client of the backup service. While it exists, the monitors expect its reports.</summary>
+    public const string BackupService = "client.cairn-backup";
+
     private const string AllowAll = "allow *";
 
     public static ClientCaps None { get; } = new("", "");

@@ -21,9 +21,6 @@ internal static class FailedDaemonHealth
             HealthSeverity.HealthWarn,
             [.. failed.Select(name => FormatExitDetail(name, input.ExitReports[name]))],
             n => $"{n} failed daemon(s): {string.Join(", ", failed)}");
-        checks.AddIfAny(
-            "GATEWAY_ERROR", HealthSeverity.HealthWarn, input.GatewayProblems,
-            static n => $"S3 gateways report {n} problem(s); see 'journalctl -u cairn-s3' on their hosts");
     }
 
     /// <summary>Returns the command that shows a daemon's log, such as "journalctl -u cairn-osd@3".</summary>

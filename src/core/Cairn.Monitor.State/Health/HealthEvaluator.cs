@@ -17,6 +17,7 @@ public static class HealthEvaluator
         DiskHealth.Check(input, checks);
         NetworkHealth.Check(input, checks);
         FailedDaemonHealth.Check(input, checks);
+        ServiceHealth.Check(input, checks);
         CrashHealth.Check(input, checks);
         CertificateHealth.Check(input, checks);
         CertificateHealth.CheckCaRotation(input, checks);

@@ -55,8 +55,8 @@ public sealed record HealthInput(
     /// <summary>The versions that daemons run, with the names of the daemons, if they have been mixed for a long time.</summary>
     public IReadOnlyList<string> Versions { get; init; } = [];
 
-    /// <summary>One sentence for each problem that an S3 gateway reports.</summary>
-    public IReadOnlyList<string> GatewayProblems { get; init; } = [];
+    /// <summary>The recent reports of S3 gateways and backup services.</summary>
+    public IReadOnlyList<ServiceReport> ServiceReports { get; init; } = [];
 
     /// <summary>The volumes whose clients report that their I/O is waiting.</summary>
     public IReadOnlyList<(Volumes.VolumeKey Volume, string Reason)> BlockedVolumes { get; init; } = [];

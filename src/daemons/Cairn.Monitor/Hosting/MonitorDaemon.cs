@@ -85,12 +85,12 @@ internal sealed class MonitorDaemon(
         ClockSkewTracker clocks = new(node, gateway, members, time);
         MonitorStatPoller statPoller = new(node, gateway, members, settingsProvider, statCollector, time);
         ExitReportRegistry exitReports = new(feed, members, time);
-        GatewayProblemRegistry gatewayProblems = new(time);
+        ServiceProblemRegistry serviceProblems = new(time);
         HealthHistory history = new();
         MonitorJoinTask joins = new(node, proposer, members, gateway, feed, settings, time, _logger);
         HealthReportBuilder health = new(
             node, leaderState, historyGuard, settingsProvider, members, featureLevels, joins, statPoller, clocks, exitReports,
-            gatewayProblems, history, volumes, operations, time);
+            serviceProblems, history, volumes, operations, time);
         StatusRpcHandler status = new(node, feed, leaderState, settingsProvider, monitors, health);
         metricsHandler = new MonitorMetricsHandler(
             node, feed, leaderState, settingsProvider, health, status, statCollector, gateway, members, time);
@@ -105,7 +105,7 @@ internal sealed class MonitorDaemon(
             new CommandRpcHandler(proposer, feed, settingsProvider, status, safety, membershipRpcHandler, volumes, identity, _logger),
             new OsdRpcHandler(proposer, feed, leaderState, historyGuard, leaderTasks, settings, time),
             new MapRpcHandler(feed, settings),
-            status, monitors, safety, exitReports, gatewayProblems, crashRpcHandler, membershipRpcHandler,
+            status, monitors, safety, exitReports, serviceProblems, crashRpcHandler, membershipRpcHandler,
             new VersionRpcHandler(members, gateway, settings, feed),
             new BackupRpcHandler(node, feed, time), new SecretRpcHandler(node, feed), volumes,
             feed, events, leaders, lifetime);

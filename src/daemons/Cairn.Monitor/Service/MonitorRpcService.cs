@@ -30,7 +30,7 @@ internal sealed class MonitorRpcService(
     MonStatRpcHandler monitors,
     SafetyRpcHandler safety,
     ExitReportRegistry exitReports,
-    GatewayProblemRegistry gateways,
+    ServiceProblemRegistry services,
     CrashRpcHandler crashes,
     MembershipRpcHandler members,
     VersionRpcHandler versions,
@@ -166,7 +166,7 @@ internal sealed class MonitorRpcService(
         await RequireAccessAsync(context, Access.Read | Access.Write, static caps => caps.IsService);
         return await leader.RouteToLeaderAsync(
             context,
-            _ => gateways.AddAsync(LeaderGateway.GetCaller(context).Name, request),
+            _ => services.AddAsync(LeaderGateway.GetCaller(context).Name, request),
             (client, options) => client.ReportProblemsAsync(request, options));
     }
 

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Net;
 using Cairn.Admin;
 using Cairn.Client;
 using Microsoft.Extensions.Logging;
@@ -38,8 +37,7 @@ internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interva
                 await using CairnAdmin admin = connect();
                 string[] problems =
                     [.. (await check(admin)).OfType<string>(), .. _problems.Select(static p => $"cannot {p.Key}: {p.Value.Reason}")];
-                await (wasHealthy && problems.Length == 0 ? Task.CompletedTask
-                    : admin.S3.ReportProblemsAsync($"{Dns.GetHostName()} (process {Environment.ProcessId})", problems, stopping));
+                await (wasHealthy && problems.Length == 0 ? Task.CompletedTask : admin.Cluster.ReportProblemsAsync(problems, stopping));
                 wasHealthy = problems.Length == 0;
             }
             catch (CairnException e) when (!stopping.IsCancellationRequested)

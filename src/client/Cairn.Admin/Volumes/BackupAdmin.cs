@@ -1,0 +1,129 @@
+using Cairn.Admin.Auth;
+using Cairn.Admin.Connection;
+using Cairn.Admin.Files;
+using Cairn.Admin.Pools;
+using Cairn.Backups;
+using Cairn.Client;
+using Cairn.Maps.Auth;
+
+namespace Cairn.Admin.Volumes;
+
+/// <summary>The backup workflows that involve pools, capabilities or local files. All others are in <see cref="BackupCatalog"/>.</summary>
+public sealed class BackupAdmin
+{
+    /// <summary>The client that the backup service authenticates as. While it exists, the monitors expect the service to run.</summary>
+    public const string Client = ClientCaps.BackupService;
+
+    private readonly MonitorConnection _monitors;
+
+    internal BackupAdmin(MonitorConnection monitors) => _monitors = monitors;
+
+    /// <summary>Writes a backup to a file, device or stream, as a raw image. A file is replaced only when the image is complete.</summary>
+    /// <param name="path">The file or device, which is used if there is no stream.</param>
+    public static async Task RestoreAsync(
+        BackupRepository target, BackupInfo backup, string path, Stream? stream, TransferCounter count,
+        CancellationToken cancellationToken = default)
+    {
+        IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> extents = target.ReadAsync(backup, cancellationToken);
+        await using ExportFileStream? file = stream is null ? ExportFileStream.Open(path, backup.Size) : null;
+        (Stream output, byte[] zeros, long position) = (stream ?? file!, new byte[1 << 20], 0);
+        count.TotalBytes = backup.Size;
+        await foreach ((long offset, ReadOnlyMemory<byte> data) in extents.Append((backup.Size, default)))
+        {
+            count.Report(offset - position + data.Length);
+            if (file is { CanSeek: true })
+            {
+                file.SetLength(position = offset);
+                file.Position = offset;
+            }
+
+            for (; position < offset; position += zeros.Length)
+            {
+                await output.WriteAsync(zeros.AsMemory(0, (int)Math.Min(zeros.Length, offset - position)), cancellationToken);
+            }
+
+            await output.WriteAsync(data, cancellationToken);
+            position = offset + data.Length;
+        }
+
+        await output.FlushAsync(cancellationToken);
+        file?.Commit();
+    }
+
+    /// <summary>Opens the targets and policies. The result is valid until the <see cref="CairnAdmin"/> is disposed.</summary>
+    /// <param name="create">Whether to create their pool if it does not exist.</param>
+    public async Task<BackupCatalog> OpenAsync(bool create = false, CancellationToken cancellationToken = default) =>
+        new(await _monitors.GetClientAsync(cancellationToken), await OpenPoolAsync(create, cancellationToken), _monitors.Time);
+
+    /// <summary>Creates the service's client, gives it access to the policies' pools, and issues its certificate for this host.</summary>
+    /// <param name="tlsDirectory">The directory for the certificate, or null for the configured one.</param>
+    public async Task<IssuedCertificate> SetUpAsync(string? tlsDirectory = null, CancellationToken cancellationToken = default)
+    {
+        IReadOnlySet<long> used = await (await OpenAsync(create: true, cancellationToken)).ListPoolsAsync(cancellationToken);
+        IEnumerable<Maps.Pool> pools = (await _monitors.GetMapAsync(cancellationToken)).Pools.Values.Where(pool => used.Contains(pool.Id));
+        await GrantAsync(pools.Select(static pool => pool.Name), cancellationToken);
+        return await new AuthAdmin(_monitors).IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
+    }
+
+    /// <summary>Adds a policy, and gives the service the profile volumes-admin and read access to the data in its pools.</summary>
+    public async Task AddPolicyAsync(BackupPolicy policy, bool replace = false, CancellationToken cancellationToken = default) =>
+        await (await OpenAsync(create: false, cancellationToken))
+            .AddPolicyAsync(policy, replace, pools => GrantAsync(pools, cancellationToken), cancellationToken);
+
+    /// <summary>Forgets a target that no policy uses, and removes the snapshots that were kept for it. Its backups stay.</summary>
+    public async Task RemoveTargetAsync(string name, CancellationToken cancellationToken = default) =>
+        await (await OpenAsync(create: false, cancellationToken)).RemoveTargetAsync(
+            name, (await _monitors.GetMapAsync(cancellationToken)).Pools.Values.Select(static pool => pool.Name), cancellationToken);
+
+    /// <inheritdoc cref="BackupScheduler.GetStatusAsync"/>
+    public async Task<IReadOnlyList<BackupStatus>> GetStatusAsync(CancellationToken cancellationToken = default)
+    {
+        PoolContext pool = await OpenPoolAsync(create: false, cancellationToken);
+        return await new BackupScheduler(await _monitors.GetClientAsync(cancellationToken), pool, _monitors.Time)
+            .GetStatusAsync(cancellationToken);
+    }
+
+    private async Task<PoolContext> OpenPoolAsync(bool create, CancellationToken token)
+    {
+        try
+        {
+            return await (await _monitors.GetClientAsync(token)).OpenPoolAsync(BackupCatalog.PoolName, token);
+        }
+        catch (PoolNotFoundException)
+        {
+            return create ? await new PoolAdmin(_monitors).OpenOrCreateAsync(BackupCatalog.PoolName, token)
+                : throw new AdminException(ErrorCode.NotFound, "the cluster has no backup targets; see 'cairn backup target add --help'");
+        }
+    }
+
+    /// <summary>Capabilities can only be replaced as a whole, so this repeats until a concurrent change has not dropped ours.</summary>
+    private async Task GrantAsync(IEnumerable<string> pools, CancellationToken token)
+    {
+        static string Add(string? caps, string[] grants) => string.Join(
+            ", ", (caps ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Union(grants));
+        AuthAdmin auth = new(_monitors);
+        while (true)
+        {
+            ClientInfo? old = (await auth.ListClientsAsync(token)).FirstOrDefault(static info => info.Entity == Client);
+            ClientCapabilities caps = new(
+                Add(old?.Mon, ["allow rx", .. pools.Select(static pool => $"profile volumes-admin pool={pool}")]),
+                Add(
+                    old?.Osd,
+                    [$"allow rw pool={BackupCatalog.PoolName}", .. pools.Select(static p => $"profile volumes-read-only pool={p}")]));
+            if (old is not null && (Add(old.Mon, []), Add(old.Osd, [])) == (caps.Mon, caps.Osd))
+            {
+                return;
+            }
+
+            try
+            {
+                await (old is null ? auth.AddClientAsync(Client, caps, token)
+                    : auth.SetCapabilitiesAsync(Client, caps, cancellationToken: token));
+            }
+            catch (AdminException e) when (e.Reason == ErrorCode.AlreadyExists && old is null)
+            {
+                // A concurrent command has created it.
+            }
+        }
+    }
+}

@@ -1,0 +1,225 @@
+namespace Cairn.Backups;
+
+/// <summary>The targets and policies of a cluster, and the backups to its targets. Thread-safe.</summary>
+/// <param name="pool">The pool <see cref="PoolName"/>. A client that can read it gets the targets' credentials and keys.</param>
+public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProvider time)
+{
+    public const string PoolName = "cairn-backup";
+
+    /// <summary>Leaves guests about 90 % of their rate if the backup competes with them for everything.</summary>
+    public const int DefaultDutyCycle = 10;
+
+    private const string Config = "config";
+    private const string Locks = "locks";
+
+    /// <summary>Checks that a target can be used with these credentials and this key, prepares it if it is new, and records it.</summary>
+    /// <param name="name">1 to 32 letters, digits, '-' and '_'.</param>
+    /// <param name="dutyCycle">See <see cref="BackupTarget.DutyCycle"/>: 1 to 100.</param>
+    public async Task<BackupTarget> AddTargetAsync(
+        string name, BackupLocation location, int dutyCycle = DefaultDutyCycle, bool replace = false, CancellationToken token = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(dutyCycle, 1);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(dutyCycle, 100);
+        TargetRecord target = new(location.ToRecord()) { DutyCycle = dutyCycle };
+        void Add(BackupConfig config)
+        {
+            RequireNewName("target", name, !replace && config.Targets.ContainsKey(name));
+            config.Targets[name] = target.HasKey || config.Targets.GetValueOrDefault(name)?.HasKey != true ? target
+                : throw new BackupException(ErrorCode.WrongKey, $"target '{name}' is encrypted; specify --key-file, or remove it first");
+        }
+
+        Add(await ReadAsync(token));
+        await pool.CreateAsync(Locks, exclusive: false, token);
+        (await BackupRepository.OpenAsync(location, time, create: true, token)).Dispose();
+        await ChangeAsync(Add, token);
+        return Describe(name, target);
+    }
+
+    public async Task<IReadOnlyList<BackupTarget>> ListTargetsAsync(CancellationToken token = default) =>
+        [.. (await ReadAsync(token)).Targets.Select(static t => Describe(t.Key, t.Value)).OrderBy(static t => t.Name)];
+
+    /// <summary>Forgets a target that no policy uses. Its backups stay where they are.</summary>
+    /// <param name="pools">The pools in which to remove the snapshots that were kept for it.</param>
+    public async Task RemoveTargetAsync(string name, IEnumerable<string> pools, CancellationToken token = default)
+    {
+        void Remove(BackupConfig config)
+        {
+            GetTarget(config, name);
+            config.Targets.Remove(config.Policies.FirstOrDefault(p => p.Value.Target == name).Key is not { } policy ? name
+                : throw new BackupException(
+                    ErrorCode.InUse, $"policy '{policy}' uses the target; run 'cairn backup policy rm {policy}' first"));
+        }
+
+        // The record is removed last, so that an interrupted removal can be repeated.
+        Remove(await ReadAsync(token));
+        foreach (string poolName in pools)
+        {
+            VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
+            List<VolumeSnapshot> snapshots =
+                await volumes.Snapshots.ListNamedAsync("", token).Where(s => VolumeBackup.IsSnapshotFor(name, s)).ToListAsync(token);
+            await VolumeBackup.RemoveSnapshotsAsync(volumes, snapshots, token);
+        }
+
+        await ChangeAsync(Remove, token);
+    }
+
+    /// <summary>Opens the backups in a target. The caller disposes the result.</summary>
+    public async Task<BackupRepository> OpenTargetAsync(string name, CancellationToken token = default)
+    {
+        BackupLocation location = BackupLocation.From(GetTarget(await ReadAsync(token), name));
+        BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
+        repository.ListBusyChainsAsync = async limit =>
+            (await pool.ListLocksAsync(Locks, limit)).Select(static held => held.Name.Split('/')).Where(parts => parts[0] == name)
+            .Select(static parts => parts[^1]);
+        return repository;
+    }
+
+    /// <summary>Checks a policy, and records it.</summary>
+    /// <param name="grant">Called once the policy is known to be valid, to give the service access to these pools.</param>
+    public async Task AddPolicyAsync(
+        BackupPolicy policy, bool replace, Func<IEnumerable<string>, Task> grant, CancellationToken token = default)
+    {
+        _ = new BackupSchedule(policy.Rules);
+        PolicyRecord record = new()
+        {
+            Id = $"{Guid.NewGuid():N}", Target = policy.Target, Rules = { policy.Rules }, Labels = { policy.Labels.ToDictionary() },
+            CreatedUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
+        };
+        foreach (string source in policy.Sources.Count > 0 ? policy.Sources.Distinct()
+            : throw new BackupException(ErrorCode.InvalidArgument, "a policy needs at least one pool or volume"))
+        {
+            string[] parts = source.Split('/', 2);
+            VolumePool volumes = await VolumePool.OpenAsync(client, parts[0], token);
+            string id = parts is [_, var name] ? (await volumes.GetAsync(name, token)).Id : "";
+            long poolId = (await client.OpenPoolAsync(parts[0], token)).PoolId;
+            record.Sources.Add(new PolicyRecord.Types.Source { Pool = poolId, VolumeId = id, Name = source });
+        }
+
+        void Add(BackupConfig config)
+        {
+            GetTarget(config, policy.Target);
+            PolicyRecord? old = config.Policies.GetValueOrDefault(policy.Name);
+            RequireNewName("policy", policy.Name, !replace && old is not null);
+            config.Policies[policy.Name] = old?.Target == policy.Target ? new(record) { Id = old.Id } : record;
+        }
+
+        Add(await ReadAsync(token));
+        await grant(policy.Sources.Select(static source => source.Split('/')[0]).Distinct());
+        await ChangeAsync(Add, token);
+    }
+
+    public async Task<IReadOnlyList<BackupPolicy>> ListPoliciesAsync(CancellationToken token = default) =>
+    [
+        .. (await ReadAsync(token)).Policies.OrderBy(static p => p.Key, StringComparer.Ordinal).Select(static p =>
+            new BackupPolicy(p.Key, p.Value.Target, p.Value.Rules, [.. p.Value.Sources.Select(static s => s.Name)], p.Value.Labels)),
+    ];
+
+    /// <summary>Returns the IDs of the pools that policies refer to.</summary>
+    public async Task<IReadOnlySet<long>> ListPoolsAsync(CancellationToken token = default) =>
+        (await ReadAsync(token)).Policies.Values.SelectMany(static p => p.Sources).Select(static s => s.Pool).ToHashSet();
+
+    /// <summary>Stops a policy. Its backups are kept, until a policy of the same name expires them.</summary>
+    public Task RemovePolicyAsync(string name, CancellationToken token = default) => ChangeAsync(
+        config => _ = config.Policies.Remove(name) ? 0 : throw new BackupException(ErrorCode.NotFound, $"policy '{name}' does not exist"),
+        token);
+
+    /// <summary>Backs up a volume now, after any running backup of it. The backup is kept until it is removed by hand.</summary>
+    /// <param name="isFull">Whether to use nothing of earlier backups, for example because they are damaged.</param>
+    /// <param name="progress">Receives the bytes that have been read.</param>
+    /// <returns>The new backup, preceded by an interrupted one if that was completed first.</returns>
+    public async Task<IReadOnlyList<BackupResult>> CreateAsync(
+        string target, VolumeInfo volume, bool isFull = false, IProgress<long>? progress = null, CancellationToken token = default)
+    {
+        GetTarget(await ReadAsync(token), target);
+        await using IObjectLock held = await pool.LockAsync(Locks, GetLock(target, volume), token);
+        IReadOnlyList<BackupResult> results = [];
+        await RunAsync(target, volume, "", isFull, progress, completed => results = completed, token);
+        return results;
+    }
+
+    /// <summary>The lock only avoids duplicate work, so its loss does not stop a backup.</summary>
+    internal Task<IObjectLock?> TryLockAsync(string target, VolumeInfo volume, CancellationToken token) =>
+        pool.TryLockAsync(Locks, GetLock(target, volume), token);
+
+    /// <param name="onCompleted">Called before old backups are removed, which can fail by itself.</param>
+    internal async Task RunAsync(
+        string target, VolumeInfo volume, string policy, bool isFull, IProgress<long>? progress,
+        Action<IReadOnlyList<BackupResult>> onCompleted, CancellationToken token)
+    {
+        TargetRecord record = GetTarget(await ReadAsync(token), target);
+        using BackupRepository repository = await BackupRepository.OpenAsync(BackupLocation.From(record), time, create: false, token);
+        using DutyCycle pace = new(volume.Users.Any(static user => user.IsWritable) ? Math.Max(record.DutyCycle, 1) : 100, time);
+        VolumePool volumes = await VolumePool.OpenAsync(client, client.OpenPool(volume.PoolId).PoolName, token);
+        VolumeBackup backup = new(repository.GetChain(volume.Id), volumes, volume, target, pace) { Progress = progress };
+        try
+        {
+            onCompleted(await backup.RunAsync(policy, isFull, token));
+        }
+        catch (BackupException)
+        {
+            // The target may be full of backups that have expired.
+            await PruneAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
+
+        await PruneAsync();
+
+        // The rules may have changed during a long backup.
+        async Task PruneAsync()
+        {
+            PolicyRecord? current = (await ReadAsync(token)).Policies.GetValueOrDefault(policy);
+            await backup.PruneAsync(policy, current?.Target == target ? new(current.Rules) : null, token);
+        }
+    }
+
+    internal async Task<BackupConfig> ReadAsync(CancellationToken token)
+    {
+        try
+        {
+            return BackupConfig.Parser.ParseFrom(await pool.ReadAsync(Config, cancellationToken: token));
+        }
+        catch (ObjectNotFoundException)
+        {
+            return new();
+        }
+    }
+
+    private static BackupTarget Describe(string name, TargetRecord target) => new(name, target.Url, target.HasKey, target.DutyCycle);
+
+    private static LockOptions GetLock(string target, VolumeInfo volume) => new()
+    {
+        Name = $"{target}/{volume.Id[..BackupChain.IdLength]}", Description = Environment.MachineName, Lease = TimeSpan.FromSeconds(10),
+    };
+
+    private static TargetRecord GetTarget(BackupConfig config, string name) => config.Targets.GetValueOrDefault(name)
+        ?? throw new BackupException(ErrorCode.NotFound, $"target '{name}' does not exist; see 'cairn backup target ls'");
+
+    private static void RequireNewName(string kind, string name, bool exists) => _ =
+        name.Length is 0 or > 32 || !name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_')
+            ? throw new BackupException(
+                ErrorCode.InvalidName, $"invalid {kind} name '{name}': expected 1 to 32 letters, digits, '-' and '_'")
+        : exists ? throw new BackupException(ErrorCode.AlreadyExists, $"{kind} '{name}' already exists; use --replace to change it")
+        : 0;
+
+    /// <summary>Checks and applies a change in one step.</summary>
+    private async Task ChangeAsync(Action<BackupConfig> change, CancellationToken token)
+    {
+        await pool.CreateAsync(Config, exclusive: false, token);
+        while (true)
+        {
+            // A change between these two reads fails the assertion.
+            ObjectVersion version = (await pool.StatAsync(Config, token)).Version;
+            BackupConfig config = await ReadAsync(token);
+            change(config);
+            try
+            {
+                await pool.ExecuteAsync(Config, new ObjectOperation().AssertVersion(version).WriteFull(config.ToByteArray()), token);
+                return;
+            }
+            catch (ConditionFailedException)
+            {
+                // Another change came first.
+            }
+        }
+    }
+}

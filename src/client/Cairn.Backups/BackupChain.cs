@@ -1,0 +1,248 @@
+using System.Globalization;
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
+using System.Text.RegularExpressions;
+using Cairn.Backups.Format;
+using Cairn.Backups.Stores;
+
+namespace Cairn.Backups;
+
+/// <summary>The objects of one volume's backups in a target. protos/cairn/backups.proto has the layout.</summary>
+/// <remarks>
+/// The target needs no locks or conditional writes, because names are never reused. A writer lists what it builds on in its start record,
+/// and only then reads that. The collector reads the records after it has chosen its candidates. So either the collector sees the new
+/// references, or the writer sees the removal.
+/// </remarks>
+internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec codec, string id)
+{
+    public const int IdLength = 16;
+    public const int Concurrency = 8;
+
+    /// <summary>Enough for at least 32 TiB of data.</summary>
+    private const int MaxManifestBytes = IBackupStore.MaxObjectBytes - (2 << 20);
+
+    private const string Start = ".start";
+    private const string End = ".manifest";
+
+    private string Records => $"backups/{id}";
+
+    public static bool IsBackupId(string text) => IdPattern().IsMatch(text);
+
+    public static ParallelOptions InParallel(CancellationToken token, int limit = Concurrency) =>
+        new() { MaxDegreeOfParallelism = limit, CancellationToken = token };
+
+    /// <summary>Returns a new name that sorts after all of these. A record that cannot be read may have been planted.</summary>
+    public static string CreateName(IEnumerable<BackupInfo> backups) =>
+        backups.Max(static b => b.Record is null ? null : (int?)int.Parse(b.Name[..8], CultureInfo.InvariantCulture)) + 1 is var next
+        && next is not > 99_999_999
+            ? $"{next ?? 1:d8}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}"
+            : throw new BackupException(ErrorCode.LimitExceeded, "the volume's backups have used up their sequence numbers");
+
+    /// <summary>Lists the backups, oldest first, including those of which only the manifest remains.</summary>
+    public async Task<BackupInfo[]> ListAsync(CancellationToken token)
+    {
+        List<string> records = await store.ListAsync(Records, token);
+        HashSet<string> files = [.. records];
+        BackupInfo?[] backups = [.. GetNames(records).Select(name => new BackupInfo($"{id}-{name}", false))];
+        await Parallel.ForAsync(0, backups.Length, InParallel(token), async (i, limit) =>
+        {
+            BackupInfo backup = backups[i]!;
+            backup = backup with { IsComplete = files.Contains(backup.Name + Start) && files.Contains(backup.Name + End) };
+            try
+            {
+                backups[i] = backup with { Record = await ReadStartAsync(backup.Name, limit) };
+            }
+            catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
+            {
+                bool isRemoved = files.Contains(backup.Name + Start) && !await ExistsAsync(backup.Name, limit);
+                backups[i] = isRemoved ? null : backup with { Damage = e.Message };
+            }
+        });
+        return [.. backups.OfType<BackupInfo>()];
+    }
+
+    public async Task<bool> ExistsAsync(string name, CancellationToken token) =>
+        await store.ReadAsync($"{Records}/{name}{Start}", token) is not null;
+
+    public async Task<(BackupInfo Backup, int Bytes)> StartAsync(string name, StartRecord record, CancellationToken token) =>
+        (new($"{id}-{name}", false) { Record = record }, await WriteAsync($"{Records}/{name}{Start}", record.ToByteArray(), token));
+
+    public Task<int> WriteManifestAsync(string name, IEnumerable<SegmentObjects> segments, CancellationToken token) =>
+        WriteAsync($"{Records}/{name}{End}", SegmentObjects.Encode(segments).ToByteArray(), token);
+
+    public Task<int> WriteIndexAsync(string name, long segment, SegmentIndex index, CancellationToken token) =>
+        WriteAsync(GetDataPath(name, segment, "index"), index.ToByteArray(), token);
+
+    /// <summary>Compresses a pack, and returns the function that uploads it.</summary>
+    public Func<CancellationToken, Task<int>> EncodePack(string name, long segment, int number, ReadOnlySpan<byte> data)
+    {
+        string path = GetDataPath(name, segment, $"{number}");
+        ArraySegment<byte> stored = codec.Encode(path, data);
+        return token => StoreAsync(path, stored, token);
+    }
+
+    public async Task<IEnumerable<SegmentObjects>> ReadManifestAsync(string name, CancellationToken token) =>
+        SegmentObjects.Decode(await ReadAsync($"{Records}/{name}{End}", Manifest.Parser, SegmentObjects.IsValid, token));
+
+    /// <param name="size">The size of the volume, which the index must not exceed.</param>
+    public Task<SegmentIndex> ReadIndexAsync(string owner, long segment, long size, CancellationToken token) => ReadAsync(
+        GetDataPath(owner, segment, "index"), SegmentIndex.Parser,
+        index => SegmentMap.IsValid(index, (size - (segment * SegmentMap.Bytes)) / SegmentMap.BlockBytes), token);
+
+    public async Task<byte[]> ReadPackAsync(long segment, SegmentIndex.Types.Pack pack, CancellationToken token)
+    {
+        (string path, int bytes) = (GetDataPath(pack.Owner, segment, $"{pack.Number}"), pack.Blocks * SegmentMap.BlockBytes);
+        return await ReadAsync(path, bytes, token) is var data && data.Length == bytes ? data : throw CreateDamage(path, "is corrupt");
+    }
+
+    /// <summary>Lists the names of the indexes and packs that a backup has written.</summary>
+    public Task<List<string>> ListDataAsync(string name, CancellationToken token) => store.ListAsync(GetDataDirectory(name), token);
+
+    /// <summary>Removes a backup, but not its data. If this is interrupted, the start record still shows when it expires.</summary>
+    public async Task RemoveAsync(string name, CancellationToken token)
+    {
+        foreach (string suffix in (string[])[End, $"{End}.partial", Start])
+        {
+            await store.DeleteAsync($"{Records}/{name}{suffix}", token);
+        }
+    }
+
+    public Task DeleteDataAsync(string name, IEnumerable<string> files, CancellationToken token) => Parallel.ForEachAsync(
+        files.Where(static file => DataPattern().IsMatch(file)), InParallel(token),
+        async (file, limit) => await store.DeleteAsync($"{GetDataDirectory(name)}/{file}", limit));
+
+    /// <summary>Deletes the objects that no backup needs. It deletes nothing if it cannot determine what one of them needs.</summary>
+    /// <returns>The path of an object that a backup needs, but that does not exist, or null.</returns>
+    public async Task<string?> CollectAsync(CancellationToken token)
+    {
+        List<string> candidates = await store.ListAsync($"data/{id}", token);
+        (List<string> records, Marks marks) = await MarkStableAsync(token);
+        if (marks.Orphan is { } orphan)
+        {
+            bool isNewest = !records.Any(file => Path.GetExtension(file) == End && string.CompareOrdinal(file, orphan) > 0);
+            return isNewest ? null : $"{Records}/{orphan}{End}";
+        }
+
+        string? missing = null;
+        foreach (string owner in candidates.Where(owner => IsBackupId($"{id}-{owner}")).Union(marks.Objects.Keys))
+        {
+            HashSet<string> files = [.. await ListDataAsync(owner, token)];
+            string[] needed =
+                [.. marks.Objects.GetValueOrDefault(owner, []).Select(static o => $"{o.Segment}.{(o.Pack < 0 ? "index" : o.Pack)}")];
+            missing ??= needed.FirstOrDefault(file => !files.Contains(file)) is { } lost ? $"{GetDataDirectory(owner)}/{lost}" : null;
+            await DeleteDataAsync(owner, marks.Owners.Contains(owner) ? [] : files.Except(needed), token);
+        }
+
+        // Another collector may have deleted what was needed by a backup that it has removed.
+        return missing is not null && records.SequenceEqual(await store.ListAsync(Records, token)) ? missing : null;
+    }
+
+    private static BackupException CreateDamage(string path, string problem) => new(ErrorCode.DataCorrupt, $"{path} {problem}");
+
+    /// <summary>A listing is not atomic, so a single one could miss both a backup that is being removed and its new successor.</summary>
+    private async Task<(List<string> Records, Marks Marks)> MarkStableAsync(CancellationToken token)
+    {
+        for (List<string> records = await store.ListAsync(Records, token), after; ; records = after)
+        {
+            (Marks? marks, BackupException? damage) = (null, null);
+            try
+            {
+                marks = await MarkAsync(records, token);
+            }
+            catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
+            {
+                damage = e;
+            }
+
+            if (records.SequenceEqual(after = await store.ListAsync(Records, token)))
+            {
+                return damage is null ? (records, marks!) : throw new BackupException(
+                    damage.Code, $"cannot free space: {damage.Message}; remove that backup with 'cairn backup rm'", damage);
+            }
+        }
+    }
+
+    private async Task<Marks> MarkAsync(List<string> records, CancellationToken token)
+    {
+        HashSet<string> files = [.. records];
+        string[] names = [.. GetNames(records)];
+        Marks marks = new([.. names], []);
+        foreach (string name in names)
+        {
+            if (files.Contains(name + End))
+            {
+                foreach (SegmentObjects segment in await ReadManifestAsync(name, token))
+                {
+                    foreach ((string owner, int pack) in segment.Packs.Append((segment.Owner, -1)))
+                    {
+                        (CollectionsMarshal.GetValueRefOrAddDefault(marks.Objects, owner, out _) ??= []).Add((segment.Number, pack));
+                    }
+                }
+
+                continue;
+            }
+
+            StartRecord record = await ReadStartAsync(name, token);
+            marks.Owners.UnionWith(record.Resumes);
+            if (record.Parent != "" && !files.Contains(record.Parent + End))
+            {
+                return marks with { Orphan = name };
+            }
+        }
+
+        return marks;
+    }
+
+    private IEnumerable<string> GetNames(IEnumerable<string> records) => records.Where(static f => Path.GetExtension(f) is Start or End)
+        .Select(static f => Path.GetFileNameWithoutExtension(f)).Where(name => IsBackupId($"{id}-{name}")).Distinct();
+
+    private Task<StartRecord> ReadStartAsync(string name, CancellationToken token) => ReadAsync(
+        $"{Records}/{name}{Start}", StartRecord.Parser,
+        static r => r is { Size: >= 0, CreatedUnixMs: >= 0 and < 253_402_300_800_000 } && r.Size % SegmentMap.BlockBytes == 0, token);
+
+    /// <summary>Names come from the target, which may be less trusted than this process.</summary>
+    private string GetDataDirectory(string owner) =>
+        IsBackupId($"{id}-{owner}") ? $"data/{id}/{owner}" : throw CreateDamage(Records, "refers to an invalid name");
+
+    private string GetDataPath(string owner, long segment, string suffix) => $"{GetDataDirectory(owner)}/{segment}.{suffix}";
+
+    private Task<int> WriteAsync(string path, byte[] content, CancellationToken token) => content.Length <= MaxManifestBytes
+        ? StoreAsync(path, codec.Encode(path, content), token)
+        : throw new BackupException(ErrorCode.LimitExceeded, "the volume has too much data for one backup");
+
+    private async Task<int> StoreAsync(string path, ArraySegment<byte> stored, CancellationToken token)
+    {
+        await store.WriteAsync(path, stored, token);
+        return stored.Count;
+    }
+
+    private async Task<byte[]> ReadAsync(string path, int maxBytes, CancellationToken token) =>
+        codec.TryDecode(path, await store.ReadAsync(path, token) ?? throw CreateDamage(path, "is missing"), maxBytes)
+        ?? throw CreateDamage(path, "is corrupt");
+
+    private async Task<T> ReadAsync<T>(string path, MessageParser<T> parser, Func<T, bool> isValid, CancellationToken token)
+        where T : IMessage<T>
+    {
+        try
+        {
+            T message = parser.ParseFrom(await ReadAsync(path, typeof(T) == typeof(Manifest) ? MaxManifestBytes : 1 << 20, token));
+            return isValid(message) ? message : throw CreateDamage(path, "is invalid");
+        }
+        catch (InvalidProtocolBufferException)
+        {
+            throw CreateDamage(path, "is invalid");
+        }
+    }
+
+    [GeneratedRegex(@"^[0-9a-f]{16}-[0-9]{8}-[0-9a-f]{8}\z")]
+    private static partial Regex IdPattern();
+
+    [GeneratedRegex(@"^[0-9]+\.(index|[0-9]+)(\.partial)?\z")]
+    private static partial Regex DataPattern();
+
+    /// <param name="Owners">The backups whose own objects are all kept.</param>
+    /// <param name="Objects">The objects that manifests refer to, by owner. An index has the pack number -1.</param>
+    /// <param name="Orphan">A backup whose needs are unknown, because neither it nor its parent has a manifest.</param>
+    private sealed record Marks(
+        HashSet<string> Owners, Dictionary<string, HashSet<(long Segment, int Pack)>> Objects, string? Orphan = null);
+}

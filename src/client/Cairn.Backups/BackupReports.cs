@@ -1,0 +1,55 @@
+namespace Cairn.Backups;
+
+/// <summary>A backup in a target. If its start record is missing or damaged, only its ID is known.</summary>
+/// <param name="Id">Identifies it within the target.</param>
+/// <param name="IsComplete">Whether it has been finished, and has not been removed. Only a verification reads its data.</param>
+public sealed record BackupInfo(string Id, bool IsComplete)
+{
+    /// <summary>The volume's name at the time, as POOL/NAME.</summary>
+    public string Volume => Record is null ? "" : $"{Record.Pool}/{Record.Volume}";
+
+    /// <summary>The size of the volume in bytes.</summary>
+    public long Size => Record?.Size ?? 0;
+
+    /// <summary>When its snapshot was taken, by the monitors' clock.</summary>
+    public DateTimeOffset? Created => Record is null ? null : DateTimeOffset.FromUnixTimeMilliseconds(Record.CreatedUnixMs);
+
+    /// <summary>The name of its snapshot, which the volume keeps until the next backup.</summary>
+    public string Snapshot => Record?.Snapshot ?? "";
+
+    /// <summary>The policy that created it and will remove it, or an empty string.</summary>
+    public string Policy => Record?.Policy ?? "";
+
+    /// <summary>Why its start record cannot be read, or an empty string.</summary>
+    public string Damage { get; init; } = "";
+
+    internal StartRecord? Record { get; init; }
+
+    internal string Name => Id[(BackupChain.IdLength + 1)..];
+}
+
+/// <summary>A backup that has just been completed.</summary>
+/// <param name="IsFull">Whether all data was read, because no earlier backup's snapshot was available or this was requested.</param>
+/// <param name="IsResumed">Whether it continued an interrupted backup, and so has that backup's snapshot.</param>
+/// <param name="ReadBytes">The data that this run read from the volume.</param>
+/// <param name="StoredBytes">What this run wrote to the target, after compression and including metadata.</param>
+public sealed record BackupResult(BackupInfo Backup, bool IsFull, bool IsResumed, long ReadBytes, long StoredBytes);
+
+/// <param name="Problem">Why the backup cannot be restored, or an empty string.</param>
+public sealed record BackupVerification(BackupInfo Backup, string Problem);
+
+/// <param name="DutyCycle">The percentage of the time for which a backup reads from a volume that is open for writing.</param>
+public sealed record BackupTarget(string Name, string Url, bool IsEncrypted, int DutyCycle);
+
+/// <param name="Rules">As for snapshot schedules: "daily=7" creates a backup every day (UTC), and keeps seven.</param>
+/// <param name="Sources">Pools, and volumes as POOL/NAME. The policy follows them if they are renamed.</param>
+/// <param name="Labels">The labels that a volume must have.</param>
+public sealed record BackupPolicy(
+    string Name, string Target, IReadOnlyList<string> Rules, IReadOnlyList<string> Sources, IReadOnlyDictionary<string, string> Labels);
+
+/// <summary>How a policy is doing for one volume.</summary>
+/// <param name="LastSuccess">When the last run that produced a backup started, or null.</param>
+/// <param name="IsLate">Whether there has been no backup for more than two periods of the shortest rule, and a minute.</param>
+/// <param name="Error">Why the last run failed, or an empty string.</param>
+public sealed record BackupStatus(
+    string Policy, string Target, string Volume, DateTimeOffset? LastSuccess, string LastBackup, bool IsLate, string Error);

@@ -1,0 +1,224 @@
+using System.Runtime.CompilerServices;
+using System.Text;
+using Cairn.Backups.Format;
+using Cairn.Backups.Stores;
+
+namespace Cairn.Backups;
+
+/// <summary>The backups in one target. Listing, verifying, reading and removing them needs no cluster. Thread-safe.</summary>
+/// <remarks>A method throws <see cref="BackupException"/> if the target is unreachable, or an object that it needs is damaged.</remarks>
+public sealed class BackupRepository : IDisposable
+{
+    private const string Header = "cairn-backups";
+
+    private readonly IBackupStore _store;
+    private readonly BackupObjectCodec _codec;
+
+    internal BackupRepository(IBackupStore store, BackupObjectCodec codec) => (_store, _codec) = (store, codec);
+
+    /// <summary>Returns the chains that a backup is running for. A verification does not report their unfinished backups.</summary>
+    internal Func<CancellationToken, Task<IEnumerable<string>>>? ListBusyChainsAsync { get; set; }
+
+    /// <summary>Opens a target, and checks the key.</summary>
+    /// <param name="create">Whether to prepare an existing directory or bucket that has never been used for backups.</param>
+    public static async Task<BackupRepository> OpenAsync(
+        BackupLocation location, TimeProvider time, bool create = false, CancellationToken cancellationToken = default)
+    {
+        BackupObjectCodec codec = new(location.Key);
+        BackupRepository repository = new(location.OpenStore(time), codec);
+        try
+        {
+            await repository.CheckHeaderAsync(location.Url, create, cancellationToken);
+            return repository;
+        }
+        catch
+        {
+            repository.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Lists the backups of each volume, oldest first.</summary>
+    /// <param name="volume">If not null, only the volumes that had this POOL/NAME at one of their backups are listed.</param>
+    public async IAsyncEnumerable<BackupInfo> ListAsync(
+        string? volume = null, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+    {
+        foreach (string chain in await ListChainsAsync(cancellationToken))
+        {
+            BackupInfo[] backups = await GetChain(chain).ListAsync(cancellationToken);
+            foreach (BackupInfo backup in volume is null || backups.Any(b => b.Volume == volume) ? backups : [])
+            {
+                yield return backup;
+            }
+        }
+    }
+
+    /// <summary>Finds a backup by its ID.</summary>
+    public async Task<BackupInfo> GetAsync(string id, CancellationToken cancellationToken = default) =>
+        (BackupChain.IsBackupId(id) ? await GetChain(id).ListAsync(cancellationToken) : []).FirstOrDefault(backup => backup.Id == id)
+        ?? throw new BackupException(ErrorCode.NotFound, $"the target has no backup '{id}'; 'cairn backup ls' shows the IDs");
+
+    /// <summary>Reads and checks the data of a backup, in ascending order. Everything else is zero.</summary>
+    /// <exception cref="BackupException">The backup is incomplete. This is thrown at once.</exception>
+    public IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> ReadAsync(
+        BackupInfo backup, CancellationToken cancellationToken = default) =>
+        FindDefect(backup) is { } defect
+            ? throw new BackupException(ErrorCode.DataCorrupt, $"cannot restore backup {backup.Id}: {defect}")
+            : ReadSegmentsAsync(backup, cancellationToken);
+
+    /// <summary>Creates a volume from a backup. If that fails, the volume is removed; if it is interrupted, it cannot be opened.</summary>
+    /// <param name="progress">Receives the bytes that have been written.</param>
+    public Task<VolumeInfo> RestoreAsync(
+        BackupInfo backup, VolumePool pool, string name, IProgress<long>? progress = null, CancellationToken cancellationToken = default) =>
+        pool.Transfer.ImportExtentsAsync(
+            name, backup.Size, ReadAsync(backup, cancellationToken), backup.Record!.ObjectSize, progress, cancellationToken);
+
+    /// <summary>Reads and checks everything that backups need. An object that several of them share is read once.</summary>
+    /// <param name="ids">The backups to verify. If empty, all are verified, except those that are being created or removed.</param>
+    /// <param name="progress">Receives the bytes that have been checked.</param>
+    public async IAsyncEnumerable<BackupVerification> VerifyAsync(
+        IReadOnlyCollection<string> ids, IProgress<long>? progress = null,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default)
+    {
+        HashSet<(string Owner, long Segment, int Pack)> intact = [];
+        string previous = "";
+        await foreach (BackupInfo backup in ids.Count == 0 ? ListAsync(null, cancellationToken) : GetAllAsync(ids, cancellationToken))
+        {
+            (intact, previous) = (previous == backup.Id[..BackupChain.IdLength] ? intact : [], backup.Id[..BackupChain.IdLength]);
+            string? problem = FindDefect(backup) ?? await FindDamageAsync(backup, intact, progress, cancellationToken);
+            if (problem is null || ids.Count > 0 || await IsSettledAsync(backup, cancellationToken))
+            {
+                yield return new(backup, problem ?? "");
+            }
+        }
+    }
+
+    /// <summary>Removes backups, and deletes the data that no other backup needs. No other backup is affected.</summary>
+    /// <exception cref="BackupException">One of them does not exist. No backup was removed.</exception>
+    public async Task RemoveAsync(IReadOnlyCollection<string> ids, CancellationToken cancellationToken = default)
+    {
+        try
+        {
+            foreach (BackupInfo backup in await GetAllAsync(ids, cancellationToken).ToListAsync(cancellationToken))
+            {
+                await GetChain(backup.Id).RemoveAsync(backup.Name, cancellationToken);
+            }
+        }
+        finally
+        {
+            // Even if a backup does not exist, because an interrupted removal may have left its data.
+            foreach (string chain in ids.Where(BackupChain.IsBackupId).Select(static id => id[..BackupChain.IdLength]).Distinct())
+            {
+                await GetChain(chain).CollectAsync(cancellationToken);
+            }
+        }
+    }
+
+    public void Dispose() => _store.Dispose();
+
+    /// <param name="id">The ID of a volume, a chain or a backup.</param>
+    internal BackupChain GetChain(string id) => new(_store, _codec, id[..BackupChain.IdLength]);
+
+    private static string? FindDefect(BackupInfo backup) => backup.Damage is [_, ..] damage ? damage
+        : backup.IsComplete ? null : "it is incomplete: it is running or was interrupted, or its manifest is missing";
+
+    private IAsyncEnumerable<BackupInfo> GetAllAsync(IEnumerable<string> ids, CancellationToken token) => ids.Distinct()
+        .Order(StringComparer.Ordinal).ToAsyncEnumerable().Select(async (string id, CancellationToken _) => await GetAsync(id, token));
+
+    private async Task<IEnumerable<string>> ListChainsAsync(CancellationToken token) =>
+        (await _store.ListAsync("backups", token)).Where(static c => c.Length == BackupChain.IdLength && c.All(char.IsAsciiHexDigitLower));
+
+    private async Task CheckHeaderAsync(string url, bool create, CancellationToken token)
+    {
+        string expected = $"{Header} 1 {_codec.KeyCheck}\n";
+        string? found = await _store.ReadAsync(Header, token) is { } content ? Encoding.Latin1.GetString(content) : null;
+        if (found is null && create)
+        {
+            if (await ListAsync(null, token).AnyAsync(token) && await ListAsync(null, token).AllAsync(static b => b.Record is null, token))
+            {
+                throw new BackupException(ErrorCode.WrongKey, $"{url} contains backups that cannot be read with this key, or without one");
+            }
+
+            await _store.WriteAsync(Header, Encoding.Latin1.GetBytes(expected), token);
+        }
+        else if (found != expected)
+        {
+            throw found?.Split(' ') switch
+            {
+                null => new BackupException(
+                    ErrorCode.NotFound,
+                    $"{url} is not a backup target: its file '{Header}' is missing; check the location and that it is mounted, "
+                    + "or prepare it with 'cairn backup target add'"),
+                [Header, "1", "unencrypted\n"] =>
+                    new(ErrorCode.WrongKey, $"the backups in {url} are not encrypted, but a key was specified"),
+                [Header, "1", { Length: 33 }] => new(
+                    ErrorCode.WrongKey, $"the backups in {url} are encrypted, and the key is wrong or missing; specify it with --key-file"),
+                _ => new(ErrorCode.DataCorrupt, $"the file '{Header}' in {url} is corrupt, or was written by a newer release"),
+            };
+        }
+    }
+
+    /// <summary>Whether a problem is lasting, and not caused by a backup or a removal that ran meanwhile.</summary>
+    private async Task<bool> IsSettledAsync(BackupInfo backup, CancellationToken token) =>
+        (backup.IsComplete || ListBusyChainsAsync is null
+            || !(await ListBusyChainsAsync(token)).Contains(backup.Id[..BackupChain.IdLength]))
+        && (await GetChain(backup.Id).ListAsync(token)).Any(now => (now.Id, now.IsComplete) == (backup.Id, backup.IsComplete));
+
+    private async Task<string?> FindDamageAsync(
+        BackupInfo backup, HashSet<(string, long, int)> intact, IProgress<long>? progress, CancellationToken token)
+    {
+        BackupChain chain = GetChain(backup.Id);
+        try
+        {
+            foreach (SegmentObjects segment in await chain.ReadManifestAsync(backup.Name, token))
+            {
+                if (!intact.Contains((segment.Owner, segment.Number, -1)))
+                {
+                    SegmentIndex index = await chain.ReadIndexAsync(segment.Owner, segment.Number, backup.Size, token);
+                    await Parallel.ForEachAsync(
+                        index.Packs.Where(pack => !intact.Contains((pack.Owner, segment.Number, pack.Number))),
+                        BackupChain.InParallel(token),
+                        async (pack, limit) =>
+                        {
+                            byte[] data = await chain.ReadPackAsync(segment.Number, pack, limit);
+                            progress?.Report(data.Length);
+                        });
+                    intact.UnionWith(index.Packs.Select(pack => (pack.Owner, segment.Number, pack.Number)));
+                    intact.Add((segment.Owner, segment.Number, -1));
+                }
+            }
+
+            return null;
+        }
+        catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
+        {
+            return e.Message;
+        }
+    }
+
+    private async IAsyncEnumerable<(long, ReadOnlyMemory<byte>)> ReadSegmentsAsync(
+        BackupInfo backup, [EnumeratorCancellation] CancellationToken token)
+    {
+        const int Block = SegmentMap.BlockBytes;
+        BackupChain chain = GetChain(backup.Id);
+        byte[] buffer = new byte[Math.Min(backup.Size, SegmentMap.Bytes)];
+        foreach (SegmentObjects segment in await chain.ReadManifestAsync(backup.Name, token))
+        {
+            SegmentIndex index = await chain.ReadIndexAsync(segment.Owner, segment.Number, backup.Size, token);
+            await Parallel.ForEachAsync(index.Extents.GroupBy(static e => e.Pack), BackupChain.InParallel(token), async (extents, limit) =>
+            {
+                byte[] pack = await chain.ReadPackAsync(segment.Number, index.Packs[extents.Key], limit);
+                extents.ToList().ForEach(e => Array.Copy(pack, e.PackBlock * Block, buffer, e.Block * Block, e.Count * Block));
+            });
+            foreach (int[] blocks in index.Extents.SelectMany(static e => Enumerable.Range(e.Block, e.Count))
+                .GroupBy(static block => block / SegmentMap.PackBlocks, static (_, blocks) => blocks.ToArray()))
+            {
+                foreach ((int at, int count) in SegmentMap.FindRuns(blocks))
+                {
+                    int start = blocks[at] * Block;
+                    yield return ((segment.Number * SegmentMap.Bytes) + start, buffer[start..(start + (count * Block))]);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,123 @@
+using System.Security.Cryptography;
+
+namespace Cairn.Backups;
+
+/// <summary>Backs up one volume to one target, and maintains the snapshot that the next increment needs.</summary>
+/// <remarks>That snapshot has a name, so schedules do not remove it. If a user does, the next backup is a full one.</remarks>
+/// <param name="target">The target's name, which marks its snapshots.</param>
+internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInfo volume, string target, DutyCycle pace)
+{
+    private bool _hasGarbage;
+
+    public IProgress<long>? Progress { get; init; }
+
+    public static bool IsSnapshotFor(string target, VolumeSnapshot snapshot) =>
+        snapshot.Name is { Length: > 8 } name && name[..^8] == GetPrefix(target) && name[^8..].All(char.IsAsciiHexDigitLower);
+
+    /// <summary>Removes snapshots, except those that are open or have clones. The next backup tries again.</summary>
+    public static async Task RemoveSnapshotsAsync(VolumePool pool, IEnumerable<VolumeSnapshot> snapshots, CancellationToken token)
+    {
+        foreach (VolumeSnapshot snapshot in snapshots)
+        {
+            try
+            {
+                await pool.Snapshots.RemoveAsync(snapshot.Volume, [$"{snapshot.Id}"], cancellationToken: token);
+            }
+            catch (VolumeException e) when (e is VolumeNotFoundException
+                || ErrorCodes.FromName(e.Code) is ErrorCode.VolumeInUse or ErrorCode.VolumeHasClones or ErrorCode.VolumeIncomplete)
+            {
+                // It has been removed, or is still needed.
+            }
+        }
+    }
+
+    /// <summary>Completes an interrupted backup, if there is one, and then backs up the present content.</summary>
+    /// <param name="isFull">Whether to use nothing of earlier backups.</param>
+    /// <returns>The backups that were completed.</returns>
+    public async Task<IReadOnlyList<BackupResult>> RunAsync(string policy, bool isFull, CancellationToken token)
+    {
+        List<BackupInfo> backups = [.. await chain.ListAsync(token)];
+        IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
+        bool HasSnapshot(BackupInfo backup) => snapshots.Any(s => s.Id == backup.Record?.SnapshotId && s.Name == backup.Snapshot);
+        BackupInfo? newest = backups.LastOrDefault(backup => backup.IsComplete && HasSnapshot(backup));
+        BackupInfo[] unfinished = GetUnfinished(backups);
+        BackupInfo? resumable = unfinished is [.., var last] && !isFull && HasSnapshot(last)
+            && (last.Record!.Parent == "" || last.Record.Parent == newest?.Name) ? last : null;
+        _hasGarbage = unfinished.Length > 0;
+        foreach (BackupInfo abandoned in unfinished.Where(backup => backup != resumable))
+        {
+            await chain.RemoveAsync(abandoned.Name, token);
+        }
+
+        List<BackupResult> results = [];
+        if (resumable is not null)
+        {
+            StartRecord resumed = resumable.Record!.Clone();
+            resumed.Resumes.Clear();
+            results.Add(await WriteAsync(backups, resumed, resumed.Parent == "" ? null : newest, resumable, token));
+            backups.Add(newest = results[0].Backup);
+        }
+
+        // This also keeps attempts that fail early from leaving a snapshot each.
+        await RemoveOtherSnapshotsAsync(newest, token);
+        VolumeSnapshot snapshot =
+            await pool.Snapshots.CreateAsync(volume, GetPrefix(target) + RandomNumberGenerator.GetHexString(8, lowercase: true), token);
+        StartRecord start = new()
+        {
+            Pool = volume.Pool, Volume = volume.Name, VolumeId = volume.Id, Size = snapshot.Volume.Size, ObjectSize = volume.ObjectSize,
+            SnapshotId = snapshot.Id, Snapshot = snapshot.Name, CreatedUnixMs = snapshot.Created.ToUnixTimeMilliseconds(), Policy = policy,
+            Parent = isFull ? "" : newest?.Name ?? "",
+        };
+        results.Add(await WriteAsync(backups, start, isFull ? null : newest, interrupted: null, token));
+        await RemoveOtherSnapshotsAsync(results[^1].Backup, token);
+        return results;
+    }
+
+    /// <summary>Removes a policy's expired backups, and frees their space. A damaged backup stays as long as it would if intact.</summary>
+    public async Task PruneAsync(string policy, BackupSchedule? schedule, CancellationToken token)
+    {
+        BackupInfo[] backups = await chain.ListAsync(token);
+        BackupInfo[] managed = [.. backups.Except(GetUnfinished(backups)).Where(backup => backup.Record?.Policy == policy)];
+        BackupInfo[] expired = [.. schedule?.FindExpired(managed, static backup => backup.Record!.CreatedUnixMs) ?? []];
+        foreach (BackupInfo backup in expired)
+        {
+            await chain.RemoveAsync(backup.Name, token);
+        }
+
+        // Collecting reads every manifest, so it is skipped if nothing can have become garbage.
+        if ((expired.Length > 0 || _hasGarbage) && await chain.CollectAsync(token) is { } missing)
+        {
+            throw new BackupException(
+                ErrorCode.DataCorrupt,
+                $"backups are damaged: {missing} is missing; run 'cairn backup create {target} {volume} --full' unless you have, and "
+                + $"remove those that fail 'cairn backup verify {target}'");
+        }
+    }
+
+    private static string GetPrefix(string target) => $"cairn-backup-{target}-";
+
+    /// <summary>Each backup first removes the attempts before it. So an incomplete backup before a complete one is damaged.</summary>
+    private static BackupInfo[] GetUnfinished(IEnumerable<BackupInfo> backups) =>
+        [.. backups.Where(static b => b.Record is not null).Reverse().TakeWhile(static b => !b.IsComplete).Reverse()];
+
+    private async Task RemoveOtherSnapshotsAsync(BackupInfo? kept, CancellationToken token) => await RemoveSnapshotsAsync(
+        pool, (await pool.Snapshots.ListAsync(volume, token)).Where(s => IsSnapshotFor(target, s) && s.Name != kept?.Snapshot), token);
+
+    private async Task<BackupResult> WriteAsync(
+        List<BackupInfo> backups, StartRecord record, BackupInfo? parent, BackupInfo? interrupted, CancellationToken token)
+    {
+        // The parent's snapshot is not read, but must not be removed in the meantime.
+        await using Volume? held = parent is null ? null : await pool.Snapshots.OpenAsync(volume, $"{parent.Record!.SnapshotId}", token);
+        await using Volume source = await pool.Snapshots.OpenAsync(volume, $"{record.SnapshotId}", token);
+        try
+        {
+            return await new BackupWriter(chain, source, parent, pace, Progress) { ParentSnapshot = held }
+                .RunAsync(BackupChain.CreateName(backups), record, interrupted, token);
+        }
+        catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
+        {
+            throw new BackupException(
+                e.Code, $"the previous backup is damaged: {e.Message}; run 'cairn backup create {target} {volume} --full'", e);
+        }
+    }
+}

@@ -1,0 +1,343 @@
+using System.Collections.Concurrent;
+using Cairn.Backups;
+using Cairn.Backups.Format;
+using Cairn.Volumes;
+
+namespace Cairn.Cluster.Tests.Backups;
+
+/// <summary>Backs up real volumes to a target in memory, and interrupts that at every request.</summary>
+[Collection(nameof(BackupFixture))]
+public sealed class BackupChainTests(BackupFixture cluster) : IAsyncLifetime
+{
+    private const long Segment = SegmentMap.Bytes;
+
+    private readonly ConcurrentDictionary<string, byte[]> _objects = new();
+    private readonly Random _random = new(1);
+
+    /// <summary>The first byte of each block that is not zero. A block is filled with that byte.</summary>
+    private readonly SortedDictionary<long, byte> _content = [];
+
+    /// <summary>The content at each snapshot, by name.</summary>
+    private readonly Dictionary<string, KeyValuePair<long, byte>[]> _expected = [];
+
+    private VolumeInfo _volume = null!;
+
+    private VolumePool Pool => cluster.Pool;
+
+    public async ValueTask InitializeAsync() => _volume = await Pool.CreateAsync($"v{Guid.NewGuid():N}", 3 * Segment);
+
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    [Fact]
+    public async Task Backups_follow_writes_discards_resizes_and_restores_and_survive_the_removal_of_any_others()
+    {
+        for (int i = 0; i < 24; i++)
+        {
+            await WriteAsync();
+            if (i % 4 == 1)
+            {
+                _volume = await Pool.ResizeAsync(_volume, (_random.Next(1, 4) * Segment) + (_random.Next(64) * 4096), allowShrink: true);
+                _content.Keys.Where(offset => offset >= _volume.Size).ToList().ForEach(offset => _content.Remove(offset));
+            }
+
+            BackupResult result = Assert.Single(await BackUpAsync());
+            Assert.Equal(i == 0, result.IsFull);
+            if (i % 6 == 5)
+            {
+                await WriteAsync();
+                await Pool.Snapshots.RestoreAsync(_volume, result.Backup.Snapshot);
+                _content.Clear();
+                _expected[result.Backup.Snapshot].ToList().ForEach(block => _content.Add(block.Key, block.Value));
+                await Open().RemoveAsync([.. (await CheckAsync()).SkipLast(1).Where(_ => _random.Next(2) == 0).Select(static b => b.Id)]);
+            }
+        }
+
+        await Open().RemoveAsync([.. (await CheckAsync()).Select(static backup => backup.Id)]);
+        Assert.Empty(_objects);
+    }
+
+    [Fact]
+    public async Task A_kill_at_any_request_leaves_only_correct_backups_and_the_next_run_resumes_and_cleans_up()
+    {
+        await WriteAsync();
+        await BackUpAsync();
+        bool hasSavedWork = false;
+        for (int request = 0; ; request++)
+        {
+            await WriteAsync();
+            Exception? kill = await Record.ExceptionAsync(() => BackUpAsync(MemoryBackupStore.KillAt(request)));
+            await CheckAsync();
+            if (kill is null)
+            {
+                break;
+            }
+
+            Assert.Equal("killed", kill.Message);
+            await Record.ExceptionAsync(() => BackUpAsync(MemoryBackupStore.KillAt(_random.Next(24))));
+            IReadOnlyList<BackupResult> results = await BackUpAsync();
+            hasSavedWork |= results[0] is { IsResumed: true, Backup.Record.Resumes.Count: > 0 };
+            Assert.DoesNotContain(results, static result => result.IsFull);
+            await RemoveAllButNewestAsync();
+            await AssertCleanAsync();
+        }
+
+        Assert.True(hasSavedWork);
+    }
+
+    [Fact]
+    public async Task A_removal_that_is_killed_at_any_request_is_finished_by_repeating_it()
+    {
+        for (int request = 0; ; request++)
+        {
+            await WriteAsync();
+            await BackUpAsync();
+            await RemoveAllButNewestAsync();
+            await WriteAsync();
+            await BackUpAsync();
+            string[] old = [.. (await CheckAsync()).SkipLast(1).Select(static backup => backup.Id)];
+            Exception? kill = await Record.ExceptionAsync(() => Open(MemoryBackupStore.KillAt(2 * request)).RemoveAsync(old));
+            await BackUpAsync();
+            await Record.ExceptionAsync(() => Open().RemoveAsync(old));
+            await AssertCleanAsync();
+            await RemoveAllButNewestAsync();
+            if (kill is null)
+            {
+                break;
+            }
+        }
+    }
+
+    [Fact]
+    public async Task Removing_the_previous_backup_at_any_step_of_the_next_one_never_damages_it()
+    {
+        int refused = 0;
+        for (int request = 0, count = 1; request < count; request++)
+        {
+            await WriteAsync();
+            string previous = (await BackUpAsync())[^1].Backup.Id;
+            await RemoveAllButNewestAsync();
+            await WriteAsync(writes: 1);
+            Exception? failure = await Record.ExceptionAsync(() => BackUpAsync(async now =>
+            {
+                if (now == request)
+                {
+                    count = request + 2;
+                    await Open().RemoveAsync([previous]);
+                }
+            }));
+
+            refused += failure is null ? 0 : 1;
+            Assert.True(failure is null or BackupException { Code: ErrorCode.ConcurrentChange }, $"{failure}");
+            Assert.Equal(failure is null ? 1 : 0, (await CheckAsync()).Count(backup => backup.Id != previous));
+        }
+
+        Assert.NotEqual(0, refused);
+    }
+
+    [Fact]
+    public async Task A_backup_at_any_step_of_a_collection_loses_nothing()
+    {
+        for (int request = 0, count = 1; request < count; request++)
+        {
+            await WriteAsync();
+            await BackUpAsync();
+            await RemoveAllButNewestAsync();
+            await WriteAsync();
+            await BackUpAsync();
+            BackupInfo[] backups = await CheckAsync();
+            await Open(async now =>
+            {
+                if (now == request)
+                {
+                    count = request + 2;
+                    await WriteAsync(writes: 1);
+                    await BackUpAsync();
+                    await Open().RemoveAsync([backups[1].Id]);
+                }
+            }).RemoveAsync([backups[0].Id]);
+
+            Assert.Single(await CheckAsync());
+        }
+    }
+
+    [Fact]
+    public async Task Every_missing_or_changed_object_fails_verification_and_the_restore_that_needs_it()
+    {
+        await WriteAsync();
+        await BackUpAsync();
+        await WriteAsync(writes: 1);
+        await BackUpAsync();
+        BackupInfo[] backups = await CheckAsync();
+        foreach (((string path, byte[] original), bool isMissing) in _objects.ToArray().SelectMany(o => new[] { (o, true), (o, false) }))
+        {
+            _objects[path] = [.. original[..^20], (byte)~original[^20], .. original[^19..]];
+            _ = isMissing && _objects.TryRemove(path, out _);
+            BackupVerification[] verified = await Open().VerifyAsync([]).ToArrayAsync();
+
+            Assert.Equal(2, verified.Length);
+            Assert.Contains(verified, static result => result.Problem != "");
+            foreach (BackupVerification result in verified)
+            {
+                Exception? failure = await Record.ExceptionAsync(async () => await Open().ReadAsync(result.Backup).CountAsync());
+                Assert.Equal(result.Problem != "", failure is BackupException { Code: ErrorCode.DataCorrupt });
+            }
+
+            _objects[path] = original;
+        }
+
+        _objects[_objects.Keys.First(path => path.EndsWith($"{backups[1].Name}.manifest", StringComparison.Ordinal))][0] ^= 1;
+        int objects = _objects.Count;
+        await Assert.ThrowsAsync<BackupException>(() => Open().RemoveAsync([backups[0].Id]));
+        Assert.Equal(objects - 2, _objects.Count);
+    }
+
+    [Theory]
+    [InlineData(".start")]
+    [InlineData(".manifest")]
+    public async Task A_backup_that_has_lost_a_record_keeps_its_data_and_keeps_failing_verification(string record)
+    {
+        await WriteAsync();
+        BackupInfo first = (await BackUpAsync())[0].Backup;
+        await BackUpAsync(isFull: true);
+        string path = _objects.Keys.Single(key => key.EndsWith(first.Name + record, StringComparison.Ordinal));
+        _objects.TryRemove(path, out byte[]? lost);
+        await BackUpAsync();
+        await RemoveAllButNewestAsync();
+
+        Assert.Equal(first.Id, (await Open().VerifyAsync([]).SingleAsync(static result => result.Problem != "")).Backup.Id);
+        _objects[path] = lost!;
+        Assert.Equal(2, (await CheckAsync()).Length);
+    }
+
+    [Fact]
+    public async Task A_backup_fails_if_the_target_loses_what_it_has_written_and_a_full_one_resumes_nothing()
+    {
+        await WriteAsync();
+        await Assert.ThrowsAsync<BackupException>(() => BackUpAsync(_ =>
+            Task.FromResult(_objects.Keys.Count(
+                path => path.EndsWith(".0", StringComparison.Ordinal) && _objects.TryRemove(path, out byte[]? _)))));
+
+        Assert.Empty(await CheckAsync());
+        Assert.True(Assert.Single(await BackUpAsync(isFull: true)) is { IsFull: true, IsResumed: false });
+        await AssertCleanAsync();
+    }
+
+    [Fact]
+    public async Task Collecting_notices_a_missing_pack()
+    {
+        await WriteAsync();
+        await BackUpAsync();
+        string path = _objects.Keys.First(static key => key.EndsWith(".0", StringComparison.Ordinal));
+        _objects.TryRemove(path, out _);
+
+        Assert.Equal(path, await Open().GetChain(_volume.Id).CollectAsync(default));
+    }
+
+    [Fact]
+    public async Task A_snapshot_that_only_has_the_name_of_the_previous_one_is_not_taken_for_it()
+    {
+        await WriteAsync();
+        string name = (await BackUpAsync())[0].Backup.Snapshot;
+        await WriteAsync();
+        await Pool.Snapshots.RemoveAsync(_volume, [name]);
+        await Pool.Snapshots.CreateAsync(_volume, name);
+
+        Assert.True(Assert.Single(await BackUpAsync()).IsFull);
+        await CheckAsync();
+    }
+
+    [Fact]
+    public async Task The_requests_of_an_increment_do_not_depend_on_the_size_of_the_volume()
+    {
+        _volume = await Pool.ResizeAsync(_volume, 1L << 36);
+        await WriteAsync(writes: 100);
+        await BackUpAsync();
+        await WriteAsync(writes: 1);
+        int requests = 0;
+        await BackUpAsync(_ => Task.FromResult(Interlocked.Increment(ref requests)));
+
+        Assert.InRange(requests, 1, 20);
+        await CheckAsync();
+    }
+
+    private BackupRepository Open(Func<int, Task>? before = null) =>
+        new(new MemoryBackupStore(_objects) { BeforeRequest = before ?? (static _ => Task.CompletedTask) }, new(new byte[32]));
+
+    /// <summary>Changes blocks around the starts of segments, so that changes overlap each other and the boundaries.</summary>
+    private async Task WriteAsync(int writes = 6)
+    {
+        await using Volume volume = await Pool.OpenAsync(_volume);
+        for (int i = 0; i < writes; i++)
+        {
+            long offset = (_random.NextInt64((volume.Size / Segment) + 1) * Segment) + (_random.Next(-16, 64) * 4096);
+            offset = Math.Clamp(offset, 0, volume.Size - 4096);
+            int length = (int)Math.Min(_random.Next(1, 24) * 4096, volume.Size - offset);
+            byte value = (byte)(i > 0 && _random.Next(4) == 0 ? 0 : _random.Next(1, 256));
+            await (value == 0 ? volume.WriteZeroesAsync(offset, length, allocate: _random.Next(2) == 0)
+                : volume.WriteAsync(offset, Enumerable.Repeat(value, length).ToArray()));
+            for (long at = offset; at < offset + length; at += 4096)
+            {
+                _content[at] = value;
+                _ = value == 0 && _content.Remove(at);
+            }
+        }
+    }
+
+    private async Task<IReadOnlyList<BackupResult>> BackUpAsync(Func<int, Task>? before = null, bool isFull = false)
+    {
+        using DutyCycle pace = new(100, TimeProvider.System);
+        VolumeBackup backup = new(Open(before).GetChain(_volume.Id), Pool, _volume, "t", pace);
+        try
+        {
+            IReadOnlyList<BackupResult> results = await backup.RunAsync("", isFull, default);
+            await backup.PruneAsync("", schedule: null, default);
+            return results;
+        }
+        finally
+        {
+            (await Pool.Snapshots.ListAsync(_volume)).ToList().ForEach(snapshot => _expected.TryAdd(snapshot.Name, [.. _content]));
+        }
+    }
+
+    /// <summary>Compares every complete backup with the volume's content at its snapshot.</summary>
+    private async Task<BackupInfo[]> CheckAsync()
+    {
+        BackupInfo[] complete = await Open().ListAsync().Where(static backup => backup.IsComplete).ToArrayAsync();
+        foreach (BackupInfo backup in complete)
+        {
+            List<KeyValuePair<long, byte>> blocks = [];
+            await foreach ((long offset, ReadOnlyMemory<byte> data) in Open().ReadAsync(backup))
+            {
+                for (int at = 0; at < data.Length; at += 4096)
+                {
+                    Assert.False(data.Span.Slice(at, 4096).ContainsAnyExcept(data.Span[at]));
+                    blocks.Add(new(offset + at, data.Span[at]));
+                }
+            }
+
+            Assert.Equal(_expected[backup.Snapshot], blocks);
+        }
+
+        return complete;
+    }
+
+    private async Task RemoveAllButNewestAsync() =>
+        await Open().RemoveAsync([.. (await CheckAsync()).SkipLast(1).Select(static backup => backup.Id)]);
+
+    /// <summary>Asserts that the volume has one snapshot, and that the target has nothing but what its complete backups read.</summary>
+    private async Task AssertCleanAsync()
+    {
+        Assert.Single(await Pool.Snapshots.ListAsync(_volume));
+        BackupInfo[] backups = await CheckAsync();
+        HashSet<(string, long, int)> needed = [];
+        foreach (BackupInfo backup in backups)
+        {
+            foreach (SegmentObjects segment in await Open().GetChain(backup.Id).ReadManifestAsync(backup.Name, default))
+            {
+                needed.UnionWith([(segment.Owner, segment.Number, -1), .. segment.Packs.Select(p => (p.Owner, segment.Number, p.Number))]);
+            }
+        }
+
+        Assert.Equal((2 * backups.Length) + needed.Count, _objects.Count);
+    }
+}

@@ -1,0 +1,137 @@
+using System.Diagnostics;
+using System.Security.Cryptography;
+using System.Text.Json.Nodes;
+using Amazon.Runtime;
+using Cairn.Cluster.Tests.Harness;
+using Cairn.Cluster.Tests.S3;
+using Cairn.Volumes;
+
+namespace Cairn.Cluster.Tests.Backups;
+
+/// <summary>Tests the commands and the service, with directories and with the S3 gateway as targets.</summary>
+[Collection(nameof(BackupFixture))]
+public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
+{
+    private readonly byte[] _image = [.. RandomNumberGenerator.GetBytes(5 << 20), .. new byte[3 << 20], 1, .. new byte[(1 << 20) - 1]];
+    private readonly string _name = $"n{Guid.NewGuid():N}"[..12];
+
+    private TestCluster Cluster => fixture.Cluster;
+
+    private string Volume => $"vms/{_name}";
+
+    private string Work => Path.Combine(Cluster.DataDirectory, _name);
+
+    public async ValueTask InitializeAsync()
+    {
+        Directory.CreateDirectory($"{Work}/target");
+        await fixture.Pool.Transfer.ImportAsync(_name, new MemoryStream(_image), new() { SkipFormatCheck = true });
+    }
+
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    [Fact]
+    public async Task An_encrypted_backup_over_https_is_restored_without_the_cluster_and_only_with_its_key_and_CA()
+    {
+        await Cluster.CairnAsync("s3", "setup");
+        AWSCredentials user = await GatewayProcess.CreateUserAsync(Cluster, _name);
+        await using GatewayProcess gateway = new(Cluster, 7480);
+        await gateway.StartAsync();
+        await gateway.Connect(user).PutBucketAsync(_name);
+        await File.WriteAllTextAsync($"{Work}/key", RandomNumberGenerator.GetHexString(64) + "\n");
+        (string url, string[] key) = ($"{gateway.GetUrl(isHttps: true)}/{_name}/a b", ["--key-file", $"{Work}/key"]);
+        Dictionary<string, string> variables = new()
+        {
+            ["AWS_ACCESS_KEY_ID"] = user.GetCredentials().AccessKey, ["AWS_SECRET_ACCESS_KEY"] = user.GetCredentials().SecretKey,
+            ["AWS_CA_BUNDLE"] = gateway.CertificatePath, ["CAIRN_CONF"] = "/nonexistent", ["no_proxy"] = Cluster.Address,
+        };
+        Task<ProcessResult> RunAsync(params string[] arguments) => CairnExecutable.RunAsync("cairn", ["backup", .. arguments], variables);
+
+        (await RunAsync(["target", "add", _name, url, .. key, "--conf", Cluster.ConfPath])).EnsureSuccess();
+        string id = await CreateAsync();
+        (await RunAsync(["restore", url, id, "--file", $"{Work}/image", .. key])).EnsureSuccess();
+
+        Assert.Equal(_image, await File.ReadAllBytesAsync($"{Work}/image"));
+        ErrorAssert.Printed(ErrorCode.WrongKey, (await RunAsync("ls", url)).Error);
+        ErrorAssert.Printed(
+            ErrorCode.WrongKey, (await Cluster.TryCairnAsync("backup", "target", "add", _name, $"{Work}/target", "--replace")).Error);
+        variables["AWS_CA_BUNDLE"] = "";
+        ErrorAssert.Printed(ErrorCode.IoError, (await RunAsync(["ls", url, .. key])).Error, "certificate");
+    }
+
+    [Fact]
+    public async Task A_damaged_backup_fails_verification_and_leaves_neither_a_volume_nor_a_file_and_a_full_backup_replaces_it()
+    {
+        await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+        string id = await CreateAsync();
+        File.Delete(Directory.GetFiles(Work, "0.1", SearchOption.AllDirectories).Single());
+
+        ProcessResult verified = await Cluster.TryCairnAsync("backup", "verify", _name);
+        Assert.Equal((1, true), (verified.ExitCode, verified.Output.Contains("0.1 is missing", StringComparison.Ordinal)));
+        foreach (string[] destination in (string[][])[["--volume", $"{Volume}-2"], ["--file", $"{Work}/image"]])
+        {
+            ErrorAssert.Printed(
+                ErrorCode.DataCorrupt, (await Cluster.TryCairnAsync(["backup", "restore", _name, id, .. destination])).Error);
+        }
+
+        Assert.Empty(Directory.GetFiles(Work));
+        await Assert.ThrowsAsync<VolumeNotFoundException>(() => fixture.Pool.GetAsync($"{_name}-2"));
+        string full = await CreateAsync("--full");
+        await Cluster.CairnAsync("backup", "rm", _name, id);
+        await Cluster.CairnAsync("backup", "verify", _name);
+        await Cluster.CairnAsync("backup", "restore", _name, full, "--volume", $"{Volume}-2");
+        await Cluster.CairnAsync("volume", "cp", $"{Volume}-2", $"{Volume}-3");
+        await Cluster.CairnAsync("volume", "export", $"{Volume}-3", $"{Work}/image");
+        Assert.Equal(_image, await File.ReadAllBytesAsync($"{Work}/image"));
+        await fixture.Pool.Snapshots.CreateAsync(_name, $"backup-{_name}-20261230");
+        await Cluster.CairnAsync("backup", "target", "rm", _name);
+        Assert.Equal($"backup-{_name}-20261230", Assert.Single(await fixture.Pool.Snapshots.ListAsync(_name)).Name);
+    }
+
+    [Fact]
+    public async Task Files_that_are_planted_in_a_directory_neither_overwrite_others_nor_stop_backups()
+    {
+        await File.WriteAllTextAsync($"{Work}/victim", "intact");
+        File.CreateSymbolicLink($"{Work}/target/cairn-backups.partial", $"{Work}/victim");
+        await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+        string chain = $"{Work}/target/backups/{(await CreateAsync())[..16]}";
+        (await CairnExecutable.RunAsync("/usr/bin/mkfifo", [$"{chain}/99999999-00000000.start"])).EnsureSuccess();
+
+        await Cluster.CairnAsync("backup", "verify", _name, await CreateAsync());
+        Assert.Equal("intact", await File.ReadAllTextAsync($"{Work}/victim"));
+    }
+
+    [Fact]
+    public async Task The_service_backs_up_the_labeled_volumes_expires_its_own_backups_and_reports_a_failure_while_it_lasts()
+    {
+        await Cluster.CairnAsync("volume", "set", Volume, "label", $"test={_name}");
+        await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+        string manual = await CreateAsync();
+        await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "10s=1", "--from", "vms", "--label", $"test={_name}");
+        ErrorAssert.Printed(ErrorCode.InUse, (await Cluster.TryCairnAsync("backup", "target", "rm", _name)).Error);
+        await Cluster.CairnAsync("backup", "setup");
+        async Task<string[]> ListAsync() =>
+            [.. JsonNode.Parse(await Cluster.CairnAsync("backup", "ls", _name, "--format", "json"))!.AsArray().Select(b => $"{b!["id"]}")];
+        async Task<bool> IsFailingAsync() => (await Cluster.TryCairnAsync("health", "detail"))
+            .Output.Contains($"{Volume} (policy {_name}) failed", StringComparison.Ordinal);
+
+        Directory.Move($"{Work}/target", $"{Work}/unmounted");
+        using Process service = Process.Start(
+            "/bin/sh", ["-c", "exec \"$@\" 2>\"$0\"", $"{Work}/log", CairnExecutable.GetPath("cairn-backup"), "--conf", Cluster.ConfPath]);
+        try
+        {
+            await Hang.UntilAsync(IsFailingAsync);
+            Directory.Move($"{Work}/unmounted", $"{Work}/target");
+            await Hang.UntilAsync(async () => !await IsFailingAsync());
+            string first = (await ListAsync())[1];
+            await Hang.UntilAsync(async () => await ListAsync() is [var oldest, var newest] && oldest == manual && newest != first);
+        }
+        finally
+        {
+            service.Kill();
+            await service.WaitForExitAsync();
+        }
+    }
+
+    private async Task<string> CreateAsync(params string[] options) => (string)JsonNode.Parse(
+        await Cluster.CairnAsync(["backup", "create", _name, Volume, "--format", "json", .. options]))![0]!["backup"]!["id"]!;
+}
