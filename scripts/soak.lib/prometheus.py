@@ -16,7 +16,9 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
-DASHBOARDS = ["ceph-cluster", "pool-overview", "pool-detail", "osds-overview", "osd-device-details", "hosts-overview", "host-details"]
+DASHBOARDS = [
+    "ceph-cluster", "pool-overview", "pool-detail", "osds-overview", "osd-device-details", "hosts-overview", "host-details",
+    "rbd-overview", "rbd-details"]
 
 # Features that Cairn lacks, keyed by a pattern that matches their expressions. There are no other exemptions.
 ABSENT = {
@@ -91,12 +93,12 @@ def dashboard_expressions(tools):
     host = socket.gethostname().split(".")[0]
     variables = {
         # All OSDs share one disk here, which is listed under all their names together, as in Ceph.
-        "job": "ceph", "topk": "15", "pool_name": "data", "osd": "osd.0.*", "__rate_interval": "1m",
+        "job": "ceph", "topk": "15", "pool_name": "data", "osd": "osd.0.*", "__rate_interval": "1m", "pool": "data", "image": "v",
         "ceph_hosts": host, "osd_hosts": host, "mon_hosts": host, "mds_hosts": host, "rgw_hosts": host,
     }
     for dashboard in DASHBOARDS:
         for expression in find_expressions(json.loads((tools / f"etc/grafana/dashboards/ceph-dashboard/{dashboard}.json").read_text())):
-            yield dashboard, re.sub(r"\$([a-z_]+)", lambda name: variables[name[1]], expression)
+            yield dashboard, re.sub(r"\$([A-Za-z_]+)", lambda name: variables[name[1].lower()], expression)
 
 
 def evaluate(prometheus, expressions):
@@ -151,6 +153,11 @@ def main(tools, work, own_alerts):
             "prometheus", f"--config.file={work}/prometheus.yml", f"--storage.tsdb.path={work}/tsdb",
             f"--web.listen-address={prometheus.address}")
         wait_for("all 7 daemons to be scraped", lambda: prometheus.query('count(up{job="ceph"} == 1) == 7'))
+        cairn("volume", "create", "data/v", "64M")
+        for kind in ["write", "--yes-i-really-mean-it"], ["read"]:
+            bench = ["cairn", "volume", "bench", *kind, "data/v", "--in-flight", "1", "--duration", "10m"]
+            servers.callback(servers.enter_context(subprocess.Popen(bench, stdout=subprocess.DEVNULL)).kill)
+        wait_for("the volume's load", lambda: prometheus.query("rate(ceph_rbd_read_ops[1m]) > 0 and rate(ceph_rbd_write_ops[1m]) > 0"))
         cairn("bench", "mixed", "-p", "data", "--size", "4KiB", "--in-flight", "2", "--duration", "6s")
         wait_for("the load to appear in the metrics", lambda: prometheus.query("rate(ceph_pool_rd[1m]) > 0 and rate(ceph_pool_wr[1m]) > 0"))
 

@@ -55,6 +55,11 @@ public sealed partial class Volume
     internal ValueTask ThrottleAsync(long bytes) =>
         _volumeThrottle.IsUnlimited ? ValueTask.CompletedTask : _volumeThrottle.WaitAsync(bytes);
 
+    /// <summary>Returns the start time of an operation, for <see cref="RecordLoad"/>.</summary>
+    internal long GetTimestamp() => _catalog.Time.GetTimestamp();
+
+    internal void RecordLoad(bool isWrite, long bytes, long started) => Handle?.Load.Record(isWrite, bytes, started);
+
     internal long GetOffsetInObject(long offset) => offset & ((1L << _shift) - 1);
 
     internal long CountObjects(long size) => (size + (1L << _shift) - 1) >> _shift;
@@ -62,11 +67,13 @@ public sealed partial class Volume
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<int> ReadCoreAsync(long offset, Memory<byte> destination)
     {
+        long started = GetTimestamp();
         await ThrottleAsync(destination.Length).NoContext();
         if (GetLengthInObject(offset, destination.Length) == destination.Length)
         {
             using ObjectChunk chunk = await ReadChunkAsync(offset, destination.Length).NoContext();
             chunk.CopyTo(destination.Span);
+            RecordLoad(isWrite: false, destination.Length, started);
             return destination.Length;
         }
 
@@ -79,6 +86,7 @@ public sealed partial class Volume
         }
 
         await Task.WhenAll(tasks).NoContext();
+        RecordLoad(isWrite: false, destination.Length, started);
         return destination.Length;
     }
 
@@ -91,6 +99,7 @@ public sealed partial class Volume
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     internal async ValueTask WriteCoreAsync(long offset, ReadOnlyMemory<byte> data)
     {
+        long started = GetTimestamp();
         Writing.WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, data.Length);
         try
         {
@@ -115,6 +124,7 @@ public sealed partial class Volume
         }
         finally
         {
+            RecordLoad(isWrite: true, data.Length, started);
             _writeSequencer.Exit(ticket);
         }
     }
@@ -126,7 +136,7 @@ public sealed partial class Volume
         // A volume may end in the middle of an object. A range that reaches that end covers the rest of the object, so the object can be
         // removed. If the volume grows in the meantime, a write beyond the old end has to wait. The other writers of a shared volume
         // would not wait, and may already know a larger size.
-        long end = offset + length;
+        (long end, long started) = (offset + length, GetTimestamp());
         long objectEnd = CountObjects(end) << _shift;
         bool reachesEnd = end >= Size && !IsShared;
         Writing.WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, (reachesEnd ? objectEnd : end) - offset);
@@ -160,6 +170,7 @@ public sealed partial class Volume
         }
         finally
         {
+            RecordLoad(isWrite: true, bytes: 0, started);
             _writeSequencer.Exit(ticket);
         }
     }

@@ -6,10 +6,16 @@ namespace Cairn.Admin.Status;
 /// <summary>The sources of load. Each list is sorted with the busiest entry first.</summary>
 public sealed record ClusterLoad(IReadOnlyList<LoadRow> Pools, IReadOnlyList<ClientLoadRow> Clients, IReadOnlyList<LoadRow> Osds)
 {
+    /// <summary>The open volumes, as POOL/NAME. Their clients measure the latency, so it includes the network and any waiting.</summary>
+    public IReadOnlyList<LoadRow> Volumes { get; init; } = [];
+
     internal static ClusterLoad From(LoadReply reply) => new(
         [.. reply.Pools.Select(ToRow)],
         [.. reply.Clients.Select(static r => new ClientLoadRow(r.Load.Client, r.Load.Host, r.Name, GetReads(r.Load), GetWrites(r.Load)))],
-        [.. reply.Osds.Select(ToRow)]);
+        [.. reply.Osds.Select(ToRow)])
+    {
+        Volumes = [.. reply.Volumes.Select(ToRow)],
+    };
 
     private static LoadRow ToRow(LoadReply.Types.Row row) => new(row.Name, GetReads(row.Load), GetWrites(row.Load));
 
@@ -24,7 +30,7 @@ public sealed record ClusterLoad(IReadOnlyList<LoadRow> Pools, IReadOnlyList<Cli
 /// <param name="LatencyMs">The mean time from a request's arrival at the OSD to the reply.</param>
 public sealed record IoStats(double OpsPerSecond, double BytesPerSecond, double LatencyMs);
 
-/// <summary>The load on a pool or an OSD.</summary>
+/// <summary>The load on a pool, a volume or an OSD.</summary>
 public sealed record LoadRow(string Name, IoStats Reads, IoStats Writes);
 
 /// <summary>The load from one client on one pool.</summary>

@@ -78,8 +78,8 @@ internal static class StatusCommands
         ]));
 
     public static Command Top => Define(
-        "top", "Show the busiest pools, clients and OSDs, refreshing until interrupted.",
-        Integer("--rows", "Number of clients and OSDs to show.", 10, 1, 1000),
+        "top", "Show the busiest pools, volumes, clients and OSDs, refreshing until interrupted.",
+        Integer("--rows", "Number of volumes, clients and OSDs to show.", 10, 1, 1000),
         Flag("--once", "Print once and exit. This is the default if the output is not a terminal."),
         async (cli, rows, once) =>
         {
@@ -222,6 +222,8 @@ internal static class StatusCommands
         [
             .. TextTable.Format("POOL" + Columns, load.Pools, static p => [p.Name, .. Cells(p.Reads), .. Cells(p.Writes)]),
             "",
+            .. load.Volumes.Count == 0 ? []
+                : TextTable.Format("VOLUME" + Columns, load.Volumes, v => [v.Name, .. Cells(v.Reads), .. Cells(v.Writes)]).Append(""),
             .. TextTable.Format(
                 "CLIENT|HOST|POOL" + Columns, load.Clients,
                 static c => [c.Client.Length > 0 ? c.Client : "(others)", c.Host, c.Pool, .. Cells(c.Reads), .. Cells(c.Writes)]),

@@ -16,6 +16,9 @@ internal sealed class CatalogClient
     /// <summary>The monitors limit the size of a request, and an outage may block all volumes at once.</summary>
     private const int MaxWaitReasons = 50;
 
+    /// <summary>For the same reason, busy volumes take turns to report their load.</summary>
+    private const int MaxLoads = 500;
+
     private static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(2);
 
     /// <summary>Longer than the monitors take to drop the handle of a job whose process has died.</summary>
@@ -127,6 +130,12 @@ internal sealed class CatalogClient
         foreach (HandleReport report in heartbeat.Handles.Where(static h => h.WaitReason.Length > 0).Skip(MaxWaitReasons))
         {
             report.WaitReason = "see its other volumes";
+        }
+
+        int loads = 0;
+        foreach ((OpenHandle handle, HandleReport report) in handles.Zip(heartbeat.Handles).OrderBy(static h => h.First.Load.Since))
+        {
+            report.Load = !confirm && (handle.Load.IsEmpty || ++loads <= MaxLoads) ? handle.Load.Take() : null;
         }
 
         VolumeReply reply = await SendAsync(new VolumeCommand { Heartbeat = heartbeat }, CancellationToken.None).NoContext();

@@ -24,7 +24,7 @@ internal sealed class OpenHandle
     {
         Description = reply.Volumes.FirstOrDefault()
             ?? throw new VolumeNotFoundException("the volume was removed while it was being opened");
-        (_catalog, _confirmedAt) = (catalog, sentAt);
+        (_catalog, _confirmedAt, Load) = (catalog, sentAt, new(catalog.Time));
         (Number, Snapshot, Record, VerifiedEpoch) = (command.Handle, reply.Snapshot, Description.Record, reply.VerifiedEpoch);
         _targets = command.SnapshotCreate is null ? [new VolumeTarget { Pool = Description.Pool, Id = Record.Id }] : [.. command.Volumes];
         _open = command.Open?.Clone()
@@ -33,6 +33,8 @@ internal sealed class OpenHandle
     }
 
     public CatalogClient Catalog => _catalog;
+
+    public VolumeLoadMeter Load { get; }
 
     public ulong Number { get; }
 

@@ -61,6 +61,9 @@ public sealed record HealthInput(
     /// <summary>The volumes whose clients report that their I/O is waiting.</summary>
     public IReadOnlyList<(Volumes.VolumeKey Volume, string Reason)> BlockedVolumes { get; init; } = [];
 
+    /// <summary>The load on each open volume. Only metrics need it.</summary>
+    public IReadOnlyList<Volumes.VolumeLoadReport> VolumeLoads { get; init; } = [];
+
     /// <summary>One sentence for each pool whose volume directory the leader has been unable to read or write for some time.</summary>
     public IReadOnlyList<string> CatalogProblems { get; init; } = [];
 

@@ -35,6 +35,8 @@ public sealed class VolumeService
 
     private readonly SortedDictionary<VolumeSession, (long SeenMs, Dictionary<VolumeKey, string> Waits)> _sessions = [];
 
+    private readonly VolumeLoadTracker _loads = new();
+
     /// <summary>The numbers of the handles that ran jobs at the last evaluation.</summary>
     private ILookup<VolumeSession, ulong> _jobs = Array.Empty<ulong>().ToLookup(static _ => default(VolumeSession));
 
@@ -131,11 +133,15 @@ public sealed class VolumeService
     public IReadOnlyList<(VolumeKey Volume, string Reason)> GetBlockedVolumes() =>
         [.. _sessions.SelectMany(static s => s.Value.Waits.Select(w => (w.Key, $"{s.Key.Entity}: {w.Value}")))];
 
+    public IReadOnlyList<VolumeLoadReport> GetLoads(MonitorState state, long nowMs) =>
+        _loads.GetReports(new CatalogView(state.Map!, state.Volumes), nowMs);
+
     /// <summary>Returns the changes that are due. The leader calls this at least once per second.</summary>
     public IReadOnlyList<Change> Evaluate(MonitorState state, long nowMs)
     {
         bool hasGap = nowMs - _lastTickMs > MaxTickGapMs;
         _lastTickMs = nowMs;
+        _loads.RemoveClosed(state.Volumes);
         foreach (VolumeSession ended in _sessions.Keys.Where(s => hasGap || !state.Volumes.Sessions.ContainsKey(s)).ToArray())
         {
             _sessions.Remove(ended);
@@ -219,6 +225,11 @@ public sealed class VolumeService
             bytes += status?.Record?.CalculateSize() ?? 0;
             status?.Number = report.Number;
             reply.Handles.AddRange(status is null ? [] : [status]);
+            if (isRegistered && !command.Heartbeat.Confirm)
+            {
+                _loads.Record(key, session, report.Number, report.Load, nowMs);
+            }
+
             if (isRegistered && report.WaitReason.Length > 0)
             {
                 waits[key] = string.Concat(report.WaitReason.Where(static c => !char.IsControl(c)).Take(MaxReasonLength));

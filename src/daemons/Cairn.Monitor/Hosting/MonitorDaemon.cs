@@ -91,7 +91,7 @@ internal sealed class MonitorDaemon(
         HealthReportBuilder health = new(
             node, leaderState, historyGuard, settingsProvider, members, featureLevels, joins, statPoller, clocks, exitReports,
             serviceProblems, history, volumes, operations, time);
-        StatusRpcHandler status = new(node, feed, leaderState, settingsProvider, monitors, health);
+        StatusRpcHandler status = new(node, feed, leaderState, settingsProvider, monitors, health, volumes);
         metricsHandler = new MonitorMetricsHandler(
             node, feed, leaderState, settingsProvider, health, status, statCollector, gateway, members, time);
         SafetyRpcHandler safety = new(status, monitors, statPoller, feed, leaderState, operations);

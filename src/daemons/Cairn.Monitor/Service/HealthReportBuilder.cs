@@ -49,7 +49,8 @@ internal sealed class HealthReportBuilder(
     public MetricPage? BuildMetrics(MonitorState state, OsdMap map, IReadOnlyList<PgView> pgs) => leaderState.ReadStats((stats, now) =>
     {
         HealthInput input = BuildHealthInput(state, map, pgs, stats, time.GetUtcNow().ToUnixTimeMilliseconds());
-        return ClusterMetrics.Collect(input, HealthEvaluator.Evaluate(input), settings.Current.Name, now);
+        return ClusterMetrics.Collect(
+            input with { VolumeLoads = volumes.GetLoads(state) }, HealthEvaluator.Evaluate(input), settings.Current.Name, now);
     });
 
     private HealthInput BuildHealthInput(MonitorState state, OsdMap map, IReadOnlyList<PgView> pgs, ClusterStats stats, long nowUnixMs) =>

@@ -15,7 +15,7 @@ namespace Cairn.Monitor.Service;
 /// <summary>Handles cluster status queries on the leader.</summary>
 internal sealed class StatusRpcHandler(
     RaftNode node, StateFeed feed, LeaderState leaderState, MonitorSettingsProvider settings, MonStatRpcHandler monitors,
-    HealthReportBuilder health)
+    HealthReportBuilder health, Volumes.VolumeRpcHandler volumes)
 {
     // OSDs send full reports to a new leader within one or two report intervals.
     private const long ReportGraceMs = 10_000;
@@ -96,8 +96,9 @@ internal sealed class StatusRpcHandler(
     public async Task<LoadReply> GetLoadAsync(uint rows, CancellationToken cancellationToken)
     {
         await ConfirmLeadershipAsync(cancellationToken);
-        (_, OsdMap map) = GetCurrentState();
-        return LoadReplyBuilder.Build(map, leaderState.ReadStats((stats, now) => stats.GetClientLoads(map, now).ToArray()), rows);
+        (MonitorState state, OsdMap map) = GetCurrentState();
+        return LoadReplyBuilder.Build(
+            map, leaderState.ReadStats((stats, now) => stats.GetClientLoads(map, now).ToArray()), volumes.GetLoads(state), rows);
     }
 
     public async Task<AutoscaleStatusReply> GetAutoscaleStatusAsync(CancellationToken cancellationToken)

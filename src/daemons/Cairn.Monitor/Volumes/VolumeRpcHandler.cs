@@ -20,6 +20,9 @@ internal sealed class VolumeRpcHandler(RaftNode node, Proposer proposer, StateFe
 
     public IReadOnlyList<string> CatalogProblems => directories.GetProblems();
 
+    public IReadOnlyList<VolumeLoadReport> GetLoads(MonitorState state) =>
+        WithService(service => service.GetLoads(state, time.GetMonotonicMs()));
+
     public async Task<CommandResult> SubmitAsync(Command envelope, Sender sender, CancellationToken cancellationToken)
     {
         VolumeCommand command = envelope.Volume;

@@ -146,10 +146,12 @@ internal sealed class RequestExecutor(
     {
         (long offset, int length) = ((long)request.Offset, (int)request.Length);
         Volume volume = export.Volume;
+        long started = volume.GetTimestamp();
         await volume.ThrottleAsync(length).ConfigureAwait(false);
         if (volume.GetLengthInObject(offset, length) == length)
         {
             SendReadReply(request, reserved, [await volume.ReadChunkAsync(offset, length).ConfigureAwait(false)]);
+            volume.RecordLoad(isWrite: false, length, started);
             return;
         }
 
@@ -162,6 +164,7 @@ internal sealed class RequestExecutor(
         }
 
         SendReadReply(request, reserved, await Task.WhenAll(chunks).ConfigureAwait(false));
+        volume.RecordLoad(isWrite: false, length, started);
     }
 
     /// <param name="chunks">The chunks that were read. This method takes ownership of them.</param>
