@@ -1,6 +1,6 @@
 # A Debian 12 virtual machine with systemd, Debian's kernel, the packages in DIR/packages, and three blank disks: DIR/disk1 is
-# /dev/nvme0n2, and so on. Source this file after hosts.sh.
-#   guest_create DIR [DEBIAN_PACKAGE]...; guest_boot; guest COMMAND; guest_power_off
+# /dev/nvme0n2, and so on. Source this file after hosts.sh. The functions act on the directory in GUEST.
+#   guest_create DIR [DEBIAN_PACKAGE]...; guest_boot [QEMU_OPTION]...; guest COMMAND; guest_power_off
 
 need qemu-system-x86_64 qemu-system-x86
 need_guest_kernel
@@ -42,27 +42,24 @@ guest_boot() {
     for n in 0 1 2 3; do disks+=(-drive "file=$GUEST/disk$n,format=raw,if=none,id=d$n" -device "nvme-ns,drive=d$n"); done
     qemu-system-x86_64 -accel tcg -cpu max -smp 2 -m 2048 -display none -monitor none -nic none -device nvme,serial=guest "${disks[@]}" \
         -kernel "$ROOT"/artifacts/guest-kernel/boot/vmlinuz-* -append 'root=/dev/nvme0n1 rw rootwait console=ttyS0 quiet mitigations=off' \
-        -serial "file:$GUEST/console" -serial "pipe:$GUEST/serial" &
-    GUEST_PID=$!
-    exec 7<>"$GUEST/serial.in" 8<>"$GUEST/serial.out"
+        -serial "file:$GUEST/console" -serial "pipe:$GUEST/serial" "$@" &
+    echo $! >"$GUEST/pid"
     guest_read boot
 }
 
 # Runs a command in bash, and prints its output. If it fails, so does this function, and the output goes to standard error.
 guest() {
-    base64 -w0 <<<"$1" >&7 && echo >&7
+    { base64 -w0 <<<"$1" && echo; } 1<>"$GUEST/serial.in"
     guest_read "$1"
 }
 
 guest_read() {
     local line output=''
-    while IFS= read -r -t 900 line <&8 && [[ ! $line =~ ^exit\ [0-9]+$ ]]; do output+=${line:+$line$'\n'}; done
+    while IFS= read -r -t 900 line && [[ ! $line =~ ^exit\ [0-9]+$ ]]; do output+=${line:+$line$'\n'}; done <>"$GUEST/serial.out"
     [ "$line" = 'exit 0' ] || { printf 'failed in the guest: %s\n%s' "$1" "$output" >&2; return 1; }
     printf %s "$output"
 }
 
 guest_power_off() {
-    [ -z "${GUEST_PID:-}" ] || { kill -9 "$GUEST_PID" && wait "$GUEST_PID" || true; } 2>/dev/null
-    GUEST_PID=''
-    exec 7>&- 8>&-
+    [ ! -e "${GUEST:-}/pid" ] || { kill -9 "$(<"$GUEST/pid")" && wait "$(<"$GUEST/pid")" || true; rm "$GUEST/pid"; } 2>/dev/null
 }

@@ -80,6 +80,13 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
         return new VolumeProcess(process, await VolumePool.OpenAsync(process.Client, "data"));
     }
 
+    /// <summary>Creates another pool, and opens it in the administrator's process.</summary>
+    public async Task<VolumePool> AddPoolAsync(string name)
+    {
+        await RunAsync(SimCommands.CreatePool(name, pgNum: 2, size: 2, minSize: 1));
+        return await VolumePool.OpenAsync(Process.Client, name);
+    }
+
     /// <summary>Creates and opens the volume "v".</summary>
     public async Task<Volume> CreateAsync(long size, int objectSize = ObjectSize) =>
         await Pool.OpenAsync(await Pool.CreateAsync("v", size, objectSize));
@@ -113,10 +120,12 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
         await Pool.Clones.CreateAsync("v", "s", "c");
     }
 
-    public async Task<byte[]> ReadAsync(string name = "v", string? snapshot = null)
+    public Task<byte[]> ReadAsync(string name = "v", string? snapshot = null) => ReadAsync(Pool, name, snapshot);
+
+    public static async Task<byte[]> ReadAsync(VolumePool pool, string name = "v", string? snapshot = null)
     {
         await using Volume volume =
-            await (snapshot is null ? Pool.OpenAsync(name, readOnly: true) : Pool.Snapshots.OpenAsync(name, snapshot));
+            await (snapshot is null ? pool.OpenAsync(name, readOnly: true) : pool.Snapshots.OpenAsync(name, snapshot));
         return await ReadAllAsync(volume);
     }
 

@@ -16,23 +16,22 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     /// <param name="name">1 to 32 letters, digits, '-' and '_'.</param>
     /// <param name="dutyCycle">See <see cref="BackupTarget.DutyCycle"/>: 1 to 100.</param>
     public async Task<BackupTarget> AddTargetAsync(
-        string name, BackupLocation location, int dutyCycle = DefaultDutyCycle, bool replace = false, CancellationToken token = default)
-    {
-        ArgumentOutOfRangeException.ThrowIfLessThan(dutyCycle, 1);
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(dutyCycle, 100);
-        TargetRecord target = new(location.ToRecord()) { DutyCycle = dutyCycle };
-        void Add(BackupConfig config)
-        {
-            RequireNewName("target", name, !replace && config.Targets.ContainsKey(name));
-            config.Targets[name] = target.HasKey || config.Targets.GetValueOrDefault(name)?.HasKey != true ? target
-                : throw new BackupException(ErrorCode.WrongKey, $"target '{name}' is encrypted; specify --key-file, or remove it first");
-        }
+        string name, BackupLocation location, int dutyCycle = DefaultDutyCycle, bool replace = false, CancellationToken token = default) =>
+        await AddTargetAsync(
+            name, new(location.ToRecord()) { DutyCycle = dutyCycle }, replace,
+            async () => (await BackupRepository.OpenAsync(location, time, create: true, token)).Dispose(), token);
 
-        Add(await ReadAsync(token));
-        await pool.CreateAsync(Locks, exclusive: false, token);
-        (await BackupRepository.OpenAsync(location, time, create: true, token)).Dispose();
-        await ChangeAsync(Add, token);
-        return Describe(name, target);
+    /// <summary>Checks and records a target that is a pool of another cluster, in which each volume gets a standby copy.</summary>
+    /// <param name="configFile">That cluster's configuration file. Every host that runs backups needs it, and the client's key.</param>
+    /// <param name="entity">The client to authenticate as, which needs the profiles volumes and volumes-backup for the pool.</param>
+    /// <inheritdoc cref="AddTargetAsync(string, BackupLocation, int, bool, CancellationToken)" path="/param"/>
+    public Task<BackupTarget> AddClusterTargetAsync(
+        string name, string configFile, string entity, string remotePool, int dutyCycle = DefaultDutyCycle, bool replace = false,
+        CancellationToken token = default)
+    {
+        TargetRecord target =
+            new() { Url = Path.GetFullPath(configFile), ClusterClient = entity, ClusterPool = remotePool, DutyCycle = dutyCycle };
+        return AddTargetAsync(name, target, replace, () => ClusterBackup.CheckAsync(target, token), token);
     }
 
     public async Task<IReadOnlyList<BackupTarget>> ListTargetsAsync(CancellationToken token = default) =>
@@ -66,7 +65,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     /// <summary>Opens the backups in a target. The caller disposes the result.</summary>
     public async Task<BackupRepository> OpenTargetAsync(string name, CancellationToken token = default)
     {
-        BackupLocation location = BackupLocation.From(GetTarget(await ReadAsync(token), name));
+        TargetRecord target = GetTarget(await ReadAsync(token), name);
+        BackupLocation location = target.ClusterPool == "" ? BackupLocation.From(target) : throw new BackupException(
+            ErrorCode.NotSupported,
+            $"target '{name}' is a cluster; its backups are the snapshots of the volumes in its pool {target.ClusterPool}");
         BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
         repository.ListBusyChainsAsync = async limit =>
             (await pool.ListLocksAsync(Locks, limit)).Select(static held => held.Name.Split('/')).Where(parts => parts[0] == name)
@@ -75,9 +77,12 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     }
 
     /// <summary>Checks a policy, and records it.</summary>
-    /// <param name="grant">Called once the policy is known to be valid, to give the service access to these pools.</param>
+    /// <param name="grant">
+    /// Called once the policy is known to be valid, to give the service access to these pools. If the target is a cluster, that
+    /// includes writing, for a failback.
+    /// </param>
     public async Task AddPolicyAsync(
-        BackupPolicy policy, bool replace, Func<IEnumerable<string>, Task> grant, CancellationToken token = default)
+        BackupPolicy policy, bool replace, Func<IEnumerable<string>, bool, Task> grant, CancellationToken token = default)
     {
         _ = new BackupSchedule(policy.Rules);
         PolicyRecord record = new()
@@ -103,8 +108,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
             config.Policies[policy.Name] = old?.Target == policy.Target ? new(record) { Id = old.Id } : record;
         }
 
-        Add(await ReadAsync(token));
-        await grant(policy.Sources.Select(static source => source.Split('/')[0]).Distinct());
+        BackupConfig before = await ReadAsync(token);
+        Add(before);
+        await grant(
+            policy.Sources.Select(static source => source.Split('/')[0]).Distinct(), before.Targets[policy.Target].ClusterPool != "");
         await ChangeAsync(Add, token);
     }
 
@@ -114,9 +121,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
             new BackupPolicy(p.Key, p.Value.Target, p.Value.Rules, [.. p.Value.Sources.Select(static s => s.Name)], p.Value.Labels)),
     ];
 
-    /// <summary>Returns the IDs of the pools that policies refer to.</summary>
-    public async Task<IReadOnlySet<long>> ListPoolsAsync(CancellationToken token = default) =>
-        (await ReadAsync(token)).Policies.Values.SelectMany(static p => p.Sources).Select(static s => s.Pool).ToHashSet();
+    /// <summary>Returns the IDs of the pools that policies refer to, each with whether the policy's target is a cluster.</summary>
+    public async Task<IReadOnlySet<(long Pool, bool IsMirrored)>> ListPoolsAsync(CancellationToken token = default)
+    {
+        BackupConfig config = await ReadAsync(token);
+        return config.Policies.Values
+            .SelectMany(p => p.Sources.Select(s => (s.Pool, GetTarget(config, p.Target).ClusterPool != ""))).ToHashSet();
+    }
 
     /// <summary>Stops a policy. Its backups are kept, until a policy of the same name expires them.</summary>
     public Task RemovePolicyAsync(string name, CancellationToken token = default) => ChangeAsync(
@@ -146,11 +157,21 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         string target, VolumeInfo volume, string policy, bool isFull, IProgress<long>? progress,
         Action<IReadOnlyList<BackupResult>> onCompleted, CancellationToken token)
     {
-        TargetRecord record = GetTarget(await ReadAsync(token), target);
+        BackupConfig config = await ReadAsync(token);
+        TargetRecord record = GetTarget(config, target);
+        VolumePool volumes = await VolumePool.OpenAsync(client, client.OpenPool(volume.PoolId).PoolName, token);
+        if (record.ClusterPool != "")
+        {
+            // The snapshots do not show who created them, so all policies of the target retain them.
+            BackupSchedule[] schedules =
+                [.. config.Policies.Values.Where(p => p.Target == target).Select(static p => new BackupSchedule(p.Rules))];
+            onCompleted([await ClusterBackup.RunAsync(volumes, volume, target, record, schedules, progress, time, token)]);
+            return;
+        }
+
         using BackupRepository repository = await BackupRepository.OpenAsync(BackupLocation.From(record), time, create: false, token);
         using DutyCycle pace = new(volume.Users.Any(static user => user.IsWritable) ? Math.Max(record.DutyCycle, 1) : 100, time);
-        VolumePool volumes = await VolumePool.OpenAsync(client, client.OpenPool(volume.PoolId).PoolName, token);
-        VolumeBackup backup = new(repository.GetChain(volume.Id), volumes, volume, target, pace) { Progress = progress };
+        VolumeBackup backup = new(repository.GetChain(volume.OriginalId), volumes, volume, target, pace) { Progress = progress };
         try
         {
             onCompleted(await backup.RunAsync(policy, isFull, token));
@@ -184,11 +205,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         }
     }
 
-    private static BackupTarget Describe(string name, TargetRecord target) => new(name, target.Url, target.HasKey, target.DutyCycle);
+    private static BackupTarget Describe(string name, TargetRecord target) =>
+        new(name, target.Url, target.HasKey, target.DutyCycle) { Pool = target.ClusterPool };
 
     private static LockOptions GetLock(string target, VolumeInfo volume) => new()
     {
-        Name = $"{target}/{volume.Id[..BackupChain.IdLength]}", Description = Environment.MachineName, Lease = TimeSpan.FromSeconds(10),
+        Name = $"{target}/{volume.OriginalId[..BackupChain.IdLength]}", Description = Environment.MachineName,
+        Lease = TimeSpan.FromSeconds(10),
     };
 
     private static TargetRecord GetTarget(BackupConfig config, string name) => config.Targets.GetValueOrDefault(name)
@@ -200,6 +223,28 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
                 ErrorCode.InvalidName, $"invalid {kind} name '{name}': expected 1 to 32 letters, digits, '-' and '_'")
         : exists ? throw new BackupException(ErrorCode.AlreadyExists, $"{kind} '{name}' already exists; use --replace to change it")
         : 0;
+
+    private async Task<BackupTarget> AddTargetAsync(
+        string name, TargetRecord target, bool replace, Func<Task> check, CancellationToken token)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(target.DutyCycle, 1);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(target.DutyCycle, 100);
+        void Add(BackupConfig config)
+        {
+            TargetRecord old = config.Targets.GetValueOrDefault(name, target);
+            RequireNewName("target", name, !replace && config.Targets.ContainsKey(name));
+            config.Targets[name] = old.ClusterPool == "" != (target.ClusterPool == "")
+                ? throw new BackupException(ErrorCode.AlreadyExists, $"target '{name}' is of another kind; remove it first")
+                : target.HasKey || !old.HasKey ? target
+                : throw new BackupException(ErrorCode.WrongKey, $"target '{name}' is encrypted; specify --key-file, or remove it first");
+        }
+
+        Add(await ReadAsync(token));
+        await pool.CreateAsync(Locks, exclusive: false, token);
+        await check();
+        await ChangeAsync(Add, token);
+        return Describe(name, target);
+    }
 
     /// <summary>Checks and applies a change in one step.</summary>
     private async Task ChangeAsync(Action<BackupConfig> change, CancellationToken token)

@@ -33,13 +33,21 @@ public sealed record BackupInfo(string Id, bool IsComplete)
 /// <param name="IsResumed">Whether it continued an interrupted backup, and so has that backup's snapshot.</param>
 /// <param name="ReadBytes">The data that this run read from the volume.</param>
 /// <param name="StoredBytes">What this run wrote to the target, after compression and including metadata.</param>
-public sealed record BackupResult(BackupInfo Backup, bool IsFull, bool IsResumed, long ReadBytes, long StoredBytes);
+public sealed record BackupResult(BackupInfo Backup, bool IsFull, bool IsResumed, long ReadBytes, long StoredBytes)
+{
+    /// <summary>For a target that is a cluster: a description of the copy that has been updated. Otherwise an empty string.</summary>
+    public string Standby { get; init; } = "";
+}
 
 /// <param name="Problem">Why the backup cannot be restored, or an empty string.</param>
 public sealed record BackupVerification(BackupInfo Backup, string Problem);
 
 /// <param name="DutyCycle">The percentage of the time for which a backup reads from a volume that is open for writing.</param>
-public sealed record BackupTarget(string Name, string Url, bool IsEncrypted, int DutyCycle);
+public sealed record BackupTarget(string Name, string Url, bool IsEncrypted, int DutyCycle)
+{
+    /// <summary>The pool if the target is a cluster, whose configuration file is then the URL. Otherwise an empty string.</summary>
+    public string Pool { get; init; } = "";
+}
 
 /// <param name="Rules">As for snapshot schedules: "daily=7" creates a backup every day (UTC), and keeps seven.</param>
 /// <param name="Sources">Pools, and volumes as POOL/NAME. The policy follows them if they are renamed.</param>
@@ -52,4 +60,8 @@ public sealed record BackupPolicy(
 /// <param name="IsLate">Whether there has been no backup for more than two periods of the shortest rule, and a minute.</param>
 /// <param name="Error">Why the last run failed, or an empty string.</param>
 public sealed record BackupStatus(
-    string Policy, string Target, string Volume, DateTimeOffset? LastSuccess, string LastBackup, bool IsLate, string Error);
+    string Policy, string Target, string Volume, DateTimeOffset? LastSuccess, string LastBackup, bool IsLate, string Error)
+{
+    /// <summary>The seconds since <see cref="LastSuccess"/>, whose changes the target lacks, or null.</summary>
+    public long? LagSeconds { get; init; }
+}

@@ -43,7 +43,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
                 {
                     (List<Job> jobs, string[] obsolete) = await ListJobsAsync(token);
                     intervalMs = jobs.Count == 0 ? 2000 : Math.Min(MaxIntervalMs, jobs.Min(static j => j.Schedule.ShortestPeriodMs) / 10);
-                    _due = jobs.Where(job => job.Volume is not null && job.Schedule.IsDue(job.Status, NowMs))
+                    _due = jobs.Where(job => job.Volume is not null && job.IsDue(job.Status, NowMs))
                         .OrderBy(static job => Math.Max(job.Status.SuccessUnixMs, job.Status.FailureUnixMs))
                         .GroupBy(static job => job.Policy.Target).ToDictionary(static g => g.Key, static g => new ConcurrentQueue<Job>(g));
                     workers.RemoveAll(static worker => worker.Task.IsCompleted);
@@ -76,7 +76,10 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
             job.Status.SuccessUnixMs > 0 ? job.Status.SuccessUnixMs
                 : Math.Max(job.Policy.CreatedUnixMs, job.Volume?.Created.ToUnixTimeMilliseconds() ?? 0),
             NowMs),
-        job.Status.Error);
+        job.Status.Error)
+    {
+        LagSeconds = job.Status.SuccessUnixMs == 0 ? null : Math.Max(0, NowMs - job.Status.SuccessUnixMs) / 1000,
+    };
 
     /// <returns>The jobs, and the keys of status records that belong to none.</returns>
     private async Task<(List<Job> Jobs, string[] Obsolete)> ListJobsAsync(CancellationToken token)
@@ -99,6 +102,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
                         from volume in source.VolumeId != "" ? [await GetVolumeAsync(source, token)]
                             : await (pools[source.Pool] = pools.GetValueOrDefault(source.Pool) ?? ListVolumesAsync(source.Pool, token))
                         where volume.Operation != VolumeOperation.Import && policy.Labels.All(volume.Labels.Contains)
+                            && !(volume is { MirrorRole: not MirrorRole.None, MirrorName: "" }
+                                && config.Targets[policy.Target].ClusterPool != "")
                         let job = template with { Path = $"{volume}", Volume = volume }
                         select job with { Status = StatusRecord.Parser.ParseFrom(records.GetValueOrDefault(job.Key, [])) });
                 }
@@ -121,7 +126,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         VolumePool.OpenAsync(client, client.OpenPool(id).PoolName, token);
 
     private async Task<VolumeInfo> GetVolumeAsync(PolicyRecord.Types.Source source, CancellationToken token) =>
-        await (await OpenPoolAsync(source.Pool, token)).GetAsync(VolumeReference.FromId(source.VolumeId), token);
+        (await VolumePool.FindAsync(client, source.Pool, source.VolumeId, token)).Volume;
 
     private async Task<List<VolumeInfo>> ListVolumesAsync(long id, CancellationToken token) =>
         await (await OpenPoolAsync(id, token)).ListAsync(token).ToListAsync(token);
@@ -148,7 +153,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
             {
                 await using IObjectLock? held = await _catalog.TryLockAsync(job.Policy.Target, job.Volume!, token);
                 StatusRecord status = StatusRecord.Parser.ParseFrom((await ReadStatusAsync(job.Key, token)).GetValueOrDefault(job.Key, []));
-                if (held is not null && job.Schedule.IsDue(status, NowMs))
+                if (held is not null && job.IsDue(status, NowMs))
                 {
                     await pool.SetOmapAsync(Status, [new(job.Key, (await RunAsync(job, status, token)).ToByteArray())], token);
                 }
@@ -188,6 +193,12 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
     private sealed record Job(
         string Name, PolicyRecord Policy, BackupSchedule Schedule, string Path, VolumeInfo? Volume, StatusRecord Status)
     {
-        public string Key => $"{Policy.Id}/{Volume?.Id}";
+        public string Key => $"{Policy.Id}/{Volume?.OriginalId}";
+
+        /// <summary>A demoted volume is waiting for its last backup, but not for another if that has run since it was listed.</summary>
+        public bool IsDue(StatusRecord status, long nowMs) => Schedule.IsDue(
+            Volume is { MirrorRole: MirrorRole.Demoted or MirrorRole.Released } && Volume.MirrorName == Policy.Target
+                && status.SuccessUnixMs == Status.SuccessUnixMs ? new(status) { SuccessUnixMs = 0 } : status,
+            nowMs);
     }
 }

@@ -117,7 +117,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
     {
         // If the volume has shrunk, the rest of its last segment must not reappear when it grows again.
         long end = Math.Min(parent?.Size ?? 0, (source.Size + SegmentMap.Bytes - 1) / SegmentMap.Bytes * SegmentMap.Bytes);
-        await using IAsyncEnumerator<VolumeExtent> extents = source.MapChangesAsync(parent?.Record!.SnapshotId, 0, source.Size, token)
+        await using IAsyncEnumerator<VolumeExtent> extents = source.MapChangesAsync(ParentSnapshot?.Info.SnapshotId, 0, source.Size, token)
             .Append(new(source.Size, end - source.Size, IsData: false)).GetAsyncEnumerator(token);
         (long number, List<VolumeExtent> changes) = (0, []);
         while (await pace.RunAsync(() => extents.MoveNextAsync().AsTask(), token))

@@ -21,7 +21,7 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         {
             try
             {
-                await pool.Snapshots.RemoveAsync(snapshot.Volume, [$"{snapshot.Id}"], cancellationToken: token);
+                await pool.Snapshots.RemoveAsync(snapshot.Volume, [snapshot.Name], cancellationToken: token);
             }
             catch (VolumeException e) when (e is VolumeNotFoundException
                 || ErrorCodes.FromName(e.Code) is ErrorCode.VolumeInUse or ErrorCode.VolumeHasClones or ErrorCode.VolumeIncomplete)
@@ -38,7 +38,8 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
     {
         List<BackupInfo> backups = [.. await chain.ListAsync(token)];
         IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
-        bool HasSnapshot(BackupInfo backup) => snapshots.Any(s => s.Id == backup.Record?.SnapshotId && s.Name == backup.Snapshot);
+        bool HasSnapshot(BackupInfo backup) => snapshots.Any(s => IsSnapshotFor(target, s) && s.Name == backup.Snapshot
+            && s.Created.ToUnixTimeMilliseconds() == backup.Record!.CreatedUnixMs);
         BackupInfo? newest = backups.LastOrDefault(backup => backup.IsComplete && HasSnapshot(backup));
         BackupInfo[] unfinished = GetUnfinished(backups);
         BackupInfo? resumable = unfinished is [.., var last] && !isFull && HasSnapshot(last)
@@ -64,9 +65,9 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
             await pool.Snapshots.CreateAsync(volume, GetPrefix(target) + RandomNumberGenerator.GetHexString(8, lowercase: true), token);
         StartRecord start = new()
         {
-            Pool = volume.Pool, Volume = volume.Name, VolumeId = volume.Id, Size = snapshot.Volume.Size, ObjectSize = volume.ObjectSize,
-            SnapshotId = snapshot.Id, Snapshot = snapshot.Name, CreatedUnixMs = snapshot.Created.ToUnixTimeMilliseconds(), Policy = policy,
-            Parent = isFull ? "" : newest?.Name ?? "",
+            Pool = volume.Pool, Volume = volume.Name, VolumeId = volume.OriginalId, Size = snapshot.Volume.Size,
+            ObjectSize = volume.ObjectSize, SnapshotId = snapshot.Id, Snapshot = snapshot.Name,
+            CreatedUnixMs = snapshot.Created.ToUnixTimeMilliseconds(), Policy = policy, Parent = isFull ? "" : newest?.Name ?? "",
         };
         results.Add(await WriteAsync(backups, start, isFull ? null : newest, interrupted: null, token));
         await RemoveOtherSnapshotsAsync(results[^1].Backup, token);
@@ -107,8 +108,8 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         List<BackupInfo> backups, StartRecord record, BackupInfo? parent, BackupInfo? interrupted, CancellationToken token)
     {
         // The parent's snapshot is not read, but must not be removed in the meantime.
-        await using Volume? held = parent is null ? null : await pool.Snapshots.OpenAsync(volume, $"{parent.Record!.SnapshotId}", token);
-        await using Volume source = await pool.Snapshots.OpenAsync(volume, $"{record.SnapshotId}", token);
+        await using Volume? held = parent is null ? null : await pool.Snapshots.OpenAsync(volume, parent.Snapshot, token);
+        await using Volume source = await pool.Snapshots.OpenAsync(volume, record.Snapshot, token);
         try
         {
             return await new BackupWriter(chain, source, parent, pace, Progress) { ParentSnapshot = held }

@@ -62,7 +62,7 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
             _refreshGate.Release();
         }
 
-        if (error is not FencedException && ReferenceEquals(view.Parent, _view.Parent))
+        if (error is not FencedException && ReferenceEquals(view.Parent, _view.Parent) && view.Objects.PoolId == _view.Objects.PoolId)
         {
             System.Runtime.ExceptionServices.ExceptionDispatchInfo.Throw(error);
         }

@@ -11,11 +11,11 @@ namespace Cairn.Volumes;
 public sealed partial class Volume
 {
     private readonly CatalogClient _catalog;
-    private readonly PoolContext _pool;
-    private readonly PoolContext _objects;
     private readonly IReadOnlyList<VolumeRecord> _ancestors;
     private readonly VolumeMode _mode;
     private VolumeRecord _record;
+    private volatile PoolContext _pool;
+    private volatile PoolContext _objects;
 
     /// <param name="snapshot">The snapshot to read, or 0 for the live volume.</param>
     /// <param name="ancestors">The volume's parent, its parent, and so on.</param>
@@ -34,12 +34,15 @@ public sealed partial class Volume
         ParentLayer? parent = mode.HasFlag(VolumeMode.WithoutParent) ? null : OpenParent(snapshot);
         Views = new ReadViewTracker(new ReadView(_objects, parent), handle, retryPolicy);
         _volumeThrottle = new VolumeThrottle(catalog.Time);
-        _exclusiveLock = new ExclusiveLock(this, catalog, _objects, retryPolicy, mode);
+        _exclusiveLock = new ExclusiveLock(this, catalog, retryPolicy, mode);
         Extents = new ExtentMapper(this);
         Changes = new VolumeDiffCalculator(this);
     }
 
     internal OpenHandle? Handle { get; }
+
+    /// <summary>The volume's namespace. It is replaced when the volume is moved.</summary>
+    internal PoolContext Objects => _objects;
 
     internal ReadViewTracker Views { get; }
 
@@ -128,16 +131,22 @@ public sealed partial class Volume
             return;
         }
 
+        if (_record.Id != Handle.Record.Id)
+        {
+            _pool = _catalog.Client.OpenPool(Handle.Pool);
+            _objects = ObjectNames.GetContext(_pool, Handle.Record.Id);
+        }
+
         if (!ReferenceEquals(_record, Handle.Record))
         {
             _record = Handle.Record;
             Volatile.Write(ref _info, VolumeInfo.From(_pool, _record, Handle.Snapshot, _info.Snapshot));
         }
 
-        _volumeThrottle.SetLimits(_mode.HasFlag(VolumeMode.Job) ? VolumeLimits.None : _info.Limits);
+        _volumeThrottle.SetLimits(_mode.HasFlag(VolumeMode.Job) ? VolumeLimits.None : _info.Limits.Restrict(Handle.Pace));
         if (Handle.Snapshot == 0)
         {
-            // While a handle is valid, the only possible change to its parent is a flatten.
+            // While a handle is valid, the only possible change to its parent is its removal, by a flatten or a move.
             Views.Current = new ReadView(_objects.AsOfEpoch(Handle.VerifiedEpoch), _record.Parent is { Size: > 0 } ? View.Parent : null);
         }
     }

@@ -1,5 +1,7 @@
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using Cairn.Client;
+using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes;
 
@@ -21,8 +23,10 @@ public sealed partial class Volume
         {
             // The object map is consulted first, because it is valid only with a view that is at least as new.
             Handle?.ThrowIfInvalid();
+            PoolContext location = _objects;
             bool isAbsent = _exclusiveLock.IsObjectAbsent(number);
             ReadView view = View;
+            isAbsent &= ReferenceEquals(location, _objects);
             try
             {
                 try
@@ -77,15 +81,7 @@ public sealed partial class Volume
             return destination.Length;
         }
 
-        List<Task> tasks = [];
-        for (int at = 0; at < destination.Length;)
-        {
-            int length = GetLengthInObject(offset + at, destination.Length - at);
-            tasks.Add(ReadChunkIntoAsync(offset + at, destination.Slice(at, length)));
-            at += length;
-        }
-
-        await Task.WhenAll(tasks).NoContext();
+        await ForEachChunkAsync(offset, destination, ReadChunkIntoAsync).NoContext();
         RecordLoad(isWrite: false, destination.Length, started);
         return destination.Length;
     }
@@ -100,33 +96,47 @@ public sealed partial class Volume
     internal async ValueTask WriteCoreAsync(long offset, ReadOnlyMemory<byte> data)
     {
         long started = GetTimestamp();
-        Writing.WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, data.Length);
+        WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, data.Length);
         try
         {
             await ticket.Ready.NoContext();
             await ThrottleAsync(data.Length).NoContext();
-            await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, (offset + data.Length - 1) >> _shift).NoContext();
-            if (GetLengthInObject(offset, data.Length) == data.Length)
+            for (; ; await _exclusiveLock.Resumed.NoContext())
             {
-                await WriteChunkAsync(offset, data).NoContext();
-                return;
+                try
+                {
+                    using ExclusiveLock.WriteScope scope = _exclusiveLock.BeginWrite();
+                    await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, (offset + data.Length - 1) >> _shift).NoContext();
+                    await (GetLengthInObject(offset, data.Length) == data.Length
+                        ? WriteChunkAsync(offset, data)
+                        : new(ForEachChunkAsync(offset, MemoryMarshal.AsMemory(data), (at, part) => WriteChunkAsync(at, part).ToTask())))
+                        .NoContext();
+                    return;
+                }
+                catch (LockInterruptedException)
+                {
+                    // The whole write is repeated, possibly in another pool. Its ticket keeps later writes from overtaking it.
+                }
             }
-
-            List<Task> tasks = [];
-            for (int at = 0; at < data.Length;)
-            {
-                int length = GetLengthInObject(offset + at, data.Length - at);
-                tasks.Add(WriteChunkAsync(offset + at, data.Slice(at, length)).ToTask());
-                at += length;
-            }
-
-            await Task.WhenAll(tasks).NoContext();
         }
         finally
         {
             RecordLoad(isWrite: true, data.Length, started);
             _writeSequencer.Exit(ticket);
         }
+    }
+
+    /// <summary>Processes the parts of a buffer that belong to different objects, all at once.</summary>
+    private Task ForEachChunkAsync(long offset, Memory<byte> buffer, Func<long, Memory<byte>, Task> process)
+    {
+        List<Task> tasks = [];
+        for (int at = 0, length; at < buffer.Length; at += length)
+        {
+            length = GetLengthInObject(offset + at, buffer.Length - at);
+            tasks.Add(process(offset + at, buffer.Slice(at, length)));
+        }
+
+        return Task.WhenAll(tasks);
     }
 
     /// <summary>Removes the objects that are entirely within the range, and zeroes the affected parts of the others.</summary>
@@ -139,39 +149,55 @@ public sealed partial class Volume
         (long end, long started) = (offset + length, GetTimestamp());
         long objectEnd = CountObjects(end) << _shift;
         bool reachesEnd = end >= Size && !IsShared;
-        Writing.WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, (reachesEnd ? objectEnd : end) - offset);
+        WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, (reachesEnd ? objectEnd : end) - offset);
         try
         {
             await ticket.Ready.NoContext();
             await ThrottleAsync(0).NoContext();
-            await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, offset >> _shift).NoContext();
-
-            // If the volume has already grown, there may be data beyond that end. Only the owner of the lock knows the current size.
-            end = reachesEnd && end >= Size ? objectEnd : end;
-            bool hasObjects = false;
-            await Concurrency.ForEachAsync(
-                CloneLayer?.ListOwnOrInheritedObjectsAsync(offset >> _shift, CountObjects(end))
-                    ?? _exclusiveLock.ListExistingObjectsAsync(offset >> _shift, CountObjects(end)),
-                ObjectConcurrency,
-                number =>
-                {
-                    hasObjects = true;
-                    return PunchObjectHoleAsync(number, offset, end, isHint);
-                }).NoContext();
-
-            // A range without objects needs no I/O, so no OSD has confirmed that this process may still write. The lease suffices for
-            // a hint, and for a job, whose completion the monitors check.
-            bool isConfirmed = hasObjects || ((isHint || _mode.HasFlag(VolumeMode.Job)) && Handle!.HasLease);
-            await (isConfirmed ? Task.CompletedTask : ConfirmLockAsync()).NoContext();
-            if (_exclusiveLock.Lost.IsCompleted)
+            for (; ; await _exclusiveLock.Resumed.NoContext())
             {
-                throw await _exclusiveLock.GetLossErrorAsync().NoContext();
+                try
+                {
+                    using ExclusiveLock.WriteScope scope = _exclusiveLock.BeginWrite();
+                    await _exclusiveLock.EnsureAcquiredAsync(offset >> _shift, offset >> _shift).NoContext();
+
+                    // If the volume has already grown, there may be data beyond that end. Only the lock owner knows the current size.
+                    await PunchRangeAsync(offset, reachesEnd && end >= Size ? objectEnd : end, isHint).NoContext();
+                    return;
+                }
+                catch (LockInterruptedException)
+                {
+                    // It is repeated like a write.
+                }
             }
         }
         finally
         {
             RecordLoad(isWrite: true, bytes: 0, started);
             _writeSequencer.Exit(ticket);
+        }
+    }
+
+    private async Task PunchRangeAsync(long offset, long end, bool isHint)
+    {
+        bool hasObjects = false;
+        await Concurrency.ForEachAsync(
+            CloneLayer?.ListOwnOrInheritedObjectsAsync(offset >> _shift, CountObjects(end))
+                ?? _exclusiveLock.ListExistingObjectsAsync(offset >> _shift, CountObjects(end)),
+            ObjectConcurrency,
+            number =>
+            {
+                hasObjects = true;
+                return PunchObjectHoleAsync(number, offset, end, isHint);
+            }).NoContext();
+
+        // A range without objects needs no I/O, so no OSD has confirmed that this process may still write. The lease suffices for
+        // a hint, and for a job, whose completion the monitors check.
+        bool isConfirmed = hasObjects || ((isHint || _mode.HasFlag(VolumeMode.Job)) && Handle!.HasLease);
+        await (isConfirmed ? Task.CompletedTask : ConfirmLockAsync()).NoContext();
+        if (_exclusiveLock.Lost.IsCompleted)
+        {
+            throw await _exclusiveLock.GetLossErrorAsync().NoContext();
         }
     }
 
@@ -235,19 +261,22 @@ public sealed partial class Volume
         {
             try
             {
-                await _exclusiveLock.Writes.ExecuteAsync(ObjectNames.Get(number), steps, _exclusiveLock.LostToken).NoContext();
+                await _exclusiveLock.Writes.ExecuteAsync(ObjectNames.Get(number), steps, _exclusiveLock.WritesToken).NoContext();
                 return;
             }
             catch (ObjectNotFoundException)
             {
                 return; // There was nothing to remove or to zero.
             }
-            catch (Exception error)
-                when (error is FencedException || (error is OperationCanceledException && _exclusiveLock.Lost.IsCompleted))
+            catch (Exception error) when (error is FencedException or PoolNotFoundException
+                || (error is OperationCanceledException && _exclusiveLock.WritesToken.IsCancellationRequested))
             {
-                throw await _exclusiveLock.GetLossErrorAsync(error).NoContext();
+                _exclusiveLock.Interrupt();
+                throw _exclusiveLock.Lost.IsCompleted
+                    ? await _exclusiveLock.GetLossErrorAsync(error).NoContext()
+                    : new LockInterruptedException();
             }
-            catch (CairnException error) when (Writing.RetryPolicy.IsRetryable(error) && !(isHint && error is NoSpaceException))
+            catch (CairnException error) when (RetryPolicy.IsRetryable(error) && !(isHint && error is NoSpaceException))
             {
                 await _retryPolicy.WaitAsync(error).NoContext();
             }

@@ -30,6 +30,8 @@ public sealed class VolumeAttacher(string? controlSocket = null)
             Volume = options.IsShared && !volume.EndsWith(SharedSuffix, StringComparison.Ordinal) ? volume + SharedSuffix : volume,
             ReadOnly = options.IsReadOnly,
             TakeOver = options.BreakLock,
+            Vm = options.VirtualMachine ?? "",
+            Incoming = options.IsIncoming,
         };
         if (options.Passphrase is not { } passphrase)
         {
@@ -63,6 +65,17 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         }
 
         await DetachAsync(new DetachRequest { Volume = volume, Force = force }, cancellationToken).NoContext();
+    }
+
+    /// <summary>Ends a virtual machine's use of a volume. The volume is detached unless another one on this host uses it.</summary>
+    /// <param name="volume">The volume, or null for all that were attached for this virtual machine.</param>
+    /// <param name="startService">Whether to start the service, or to wait for its restart, instead of failing.</param>
+    public Task ReleaseAsync(
+        string virtualMachine, string? volume = null, bool startService = true, CancellationToken cancellationToken = default)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(virtualMachine);
+        DetachRequest request = new() { Vm = virtualMachine, Volume = volume ?? "" };
+        return CallAsync(d => d.DetachAsync(request, cancellationToken: cancellationToken).ResponseAsync, startService, cancellationToken);
     }
 
     /// <summary>Removes exactly this device unless it is in use, even if another attached volume has had the same name.</summary>
@@ -130,6 +143,7 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         ErrorCodes.FromNumber(attached.ErrorNumber)?.GetName())
     {
         Id = attached.Id,
+        VirtualMachines = string.Join(", ", attached.Vms),
     });
 
     /// <returns>False if systemd is not running or the unit cannot be started.</returns>
@@ -189,6 +203,18 @@ public sealed record VolumeAttachOptions
     public bool BreakLock { get; init; }
 
     /// <summary>
+    /// The name of the virtual machine that will use the device, or null. Unless the volume is read-only or shared, it is refused if
+    /// another one uses it, or if another host has it open for writing. Use <see cref="VolumeAttacher.ReleaseAsync"/> to detach it.
+    /// </summary>
+    public string? VirtualMachine { get; init; }
+
+    /// <summary>
+    /// Whether that virtual machine is migrating to this host. The lock is then acquired when its present host releases it, or at the first
+    /// write.
+    /// </summary>
+    public bool IsIncoming { get; init; }
+
+    /// <summary>
     /// The key of a volume in the LUKS format, or null. The attachment then describes the decrypted device. The volume is never formatted;
     /// see <see cref="VolumeEncryption.FormatLuksAsync"/>.
     /// </summary>
@@ -209,6 +235,9 @@ public sealed record VolumeAttachment(
 {
     /// <summary>See <see cref="VolumeInfo.Id"/>.</summary>
     public string Id { get; init; } = "";
+
+    /// <summary>The names of the virtual machines that use the device, separated by commas.</summary>
+    public string VirtualMachines { get; init; } = "";
 
     /// <summary>If this is the decrypted device of an encrypted volume, /dev/mapper/cairn=POOL=NAME: the device beneath it.</summary>
     public VolumeAttachment? Encrypted { get; init; }

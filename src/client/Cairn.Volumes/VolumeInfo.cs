@@ -7,8 +7,11 @@ namespace Cairn.Volumes;
 /// <summary>The metadata of a volume.</summary>
 public sealed record VolumeInfo
 {
-    /// <summary>The volume ID, 32 hexadecimal digits. It does not change when the volume is renamed.</summary>
+    /// <summary>The volume ID, 32 hexadecimal digits. It changes when the volume is moved, but not when it is renamed.</summary>
     public required string Id { get; init; }
+
+    /// <summary>The ID with which the volume was created. It never changes.</summary>
+    public string OriginalId => Identity.Id;
 
     /// <summary>The volume's name, which is unique within the pool.</summary>
     public required string Name { get; init; }
@@ -67,12 +70,26 @@ public sealed record VolumeInfo
     /// <summary>Why a client's I/O on the volume is blocked, or an empty string. Not set in <see cref="Volume.Info"/>.</summary>
     public string WaitReason { get; init; } = "";
 
+    /// <summary>The volume's role, if it is one of the two copies of a mirrored volume.</summary>
+    public MirrorRole MirrorRole { get; init; }
+
+    /// <summary>The name of the mirror, or an empty string if the volume is not mirrored or the other cluster synchronizes it.</summary>
+    public string MirrorName { get; init; } = "";
+
+    /// <summary>When the last snapshot that it received from its other copy was taken, or null.</summary>
+    public DateTimeOffset? Synchronized { get; init; }
+
+    /// <summary>The pool and the ID with which the volume was created. The monitors find it by them after any move.</summary>
+    internal (long Pool, string Id) Identity => FirstLocation ?? (PoolId, Id);
+
     /// <summary>The offset beyond which the volume has no objects. It exceeds the size only while the volume is being shrunk.</summary>
     internal long DataEnd { get; init; }
 
+    private (long, string)? FirstLocation { get; init; }
+
     private object Scalars => (
         Id, Name, Pool, PoolId, Size, ObjectSize, Created, Limits, HasStrictLock, Operation, Snapshot, SnapshotId, IsClone, Origin, Damage,
-        WaitReason, DataEnd, IsFormatting);
+        WaitReason, DataEnd, IsFormatting, MirrorRole, MirrorName, Synchronized);
 
     /// <summary>Compares all properties, and the labels and users by their contents.</summary>
     public bool Equals(VolumeInfo? other) => other is not null && Scalars.Equals(other.Scalars) && Users.SequenceEqual(other.Users)
@@ -109,6 +126,10 @@ public sealed record VolumeInfo
             IsClone = record.Parent is not null,
             Damage = record.Damage,
             IsFormatting = record.Formatting,
+            FirstLocation = record.Former is [var first, ..] ? (first.Pool, first.Id) : null,
+            MirrorRole = (MirrorRole)(record.Mirror?.Role ?? 0),
+            MirrorName = record.Mirror?.Target ?? "",
+            Synchronized = record.Mirror?.SynchronizedUnixMs is > 0 and var at ? DateTimeOffset.FromUnixTimeMilliseconds(at) : null,
         };
     }
 
@@ -172,6 +193,12 @@ public sealed record VolumeLimits(long OperationsPerSecond, long BytesPerSecond)
 {
     /// <summary>No limits.</summary>
     public static VolumeLimits None { get; } = new(0, 0);
+
+    internal VolumeLimits Restrict(VolumeMovePace? pace)
+    {
+        static long Min(long a, ulong b) => a == 0 || b == 0 ? Math.Max(a, (long)b) : Math.Min(a, (long)b);
+        return pace is null ? this : new(Min(OperationsPerSecond, pace.OperationsPerSecond), Min(BytesPerSecond, pace.BytesPerSecond));
+    }
 }
 
 /// <summary>Changes to the settings of a volume. A property that is null stays as it is.</summary>

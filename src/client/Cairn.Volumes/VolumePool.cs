@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
+using Cairn.Volumes.Transfer;
 
 namespace Cairn.Volumes;
 
@@ -23,6 +24,7 @@ public sealed class VolumePool
         Trash = new VolumeTrash(this);
         Provisioning = new VolumeProvisioning(this);
         Transfer = new VolumeTransfer(this);
+        Mirrors = new VolumeMirrors(this);
     }
 
     /// <summary>The pool name.</summary>
@@ -43,6 +45,9 @@ public sealed class VolumePool
     /// <summary>Exports and imports volumes.</summary>
     public VolumeTransfer Transfer { get; }
 
+    /// <summary>Mirrors volumes to another cluster.</summary>
+    public VolumeMirrors Mirrors { get; }
+
     internal CatalogClient Catalog { get; }
 
     internal PoolContext Context { get; }
@@ -51,6 +56,13 @@ public sealed class VolumePool
     /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
     public static async Task<VolumePool> OpenAsync(CairnClient client, string pool, CancellationToken cancellationToken = default) =>
         new(client, await client.OpenPoolAsync(pool, cancellationToken).NoContext());
+
+    /// <summary>Finds a volume by a pool and an ID that it has, or had before it was moved. That pool need not exist any longer.</summary>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
+    /// <exception cref="PoolNotFoundException">Neither does the pool.</exception>
+    public static Task<(VolumePool Pool, VolumeInfo Volume)> FindAsync(
+        CairnClient client, long pool, string id, CancellationToken cancellationToken = default) =>
+        FindAsync(client, new VolumeTarget { Pool = pool, Id = id }, "", cancellationToken);
 
     /// <summary>Creates a thin-provisioned volume. It uses no space until data is written.</summary>
     /// <param name="name">The name, which may contain letters, digits, '-', '_' and '.'.</param>
@@ -100,6 +112,21 @@ public sealed class VolumePool
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task<VolumeInfo> RenameAsync(VolumeReference volume, string newName, CancellationToken cancellationToken = default) =>
         ChangeAsync(volume, new() { Update = new VolumeUpdate { Name = newName } }, cancellationToken);
+
+    /// <summary>
+    /// Moves a volume to another pool, with its snapshots and settings, while it is in use. Open handles follow it. Their I/O pauses at the
+    /// end, normally for about a second, and is slowed down before that if they write faster than the data can be copied.
+    /// </summary>
+    /// <remarks>
+    /// The volume and its snapshots get new IDs, and a clone is flattened. The move waits while a snapshot is open. It requires the profile
+    /// volumes-admin for both pools.
+    /// </remarks>
+    /// <param name="into">The destination, opened by the same client.</param>
+    /// <param name="cancellationToken">Abandons the move. The volume stays where it is, unless the move has just completed.</param>
+    /// <exception cref="VolumeException">The volume has clones or is published, or a client would lose access to it.</exception>
+    public Task<VolumeInfo> MoveAsync(
+        VolumeReference volume, VolumePool into, VolumeMoveOptions? options = null, CancellationToken cancellationToken = default) =>
+        VolumeMover.MoveAsync(this, volume, into, options ?? new(), cancellationToken);
 
     /// <summary>Changes a volume's limits, lock mode or labels. The process that serves the volume applies them within seconds.</summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
@@ -191,6 +218,16 @@ public sealed class VolumePool
         ArgumentException.ThrowIfNullOrEmpty(host);
         VolumeCommand fence = new() { BreakLock = new VolumeBreakLock { Host = host } };
         return (int)(await SendFenceAsync(volume, fence, cancellationToken).NoContext()).Evicted;
+    }
+
+    /// <param name="formerPath">See <see cref="VolumeDescribe.FormerPath"/>.</param>
+    internal static async Task<(VolumePool Pool, VolumeInfo Volume)> FindAsync(
+        CairnClient client, VolumeTarget target, string formerPath, CancellationToken cancellationToken)
+    {
+        VolumeCommand find = new() { Volumes = { target }, Describe = new() { FollowMoves = true, FormerPath = formerPath } };
+        VolumeDescription found = GetDescription(await CatalogClient.For(client).SendAsync(find, cancellationToken).NoContext());
+        VolumePool pool = new(client, client.OpenPool(found.Pool));
+        return (pool, VolumeInfo.From(pool.Context, found));
     }
 
     /// <param name="snapshot">The snapshot's name or ID, or an empty string for the live volume.</param>

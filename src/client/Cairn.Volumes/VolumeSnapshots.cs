@@ -252,7 +252,7 @@ public sealed partial class VolumeSnapshots
         cancellationToken.ThrowIfCancellationRequested();
     }
 
-    private async Task<VolumeDescription> DescribeAsync(VolumeReference volume, CancellationToken cancellationToken) =>
+    internal async Task<VolumeDescription> DescribeAsync(VolumeReference volume, CancellationToken cancellationToken) =>
         VolumePool.GetDescription(
             await _pool.SendAsync(volume, new() { Describe = new VolumeDescribe { Snapshots = true } }, cancellationToken).NoContext());
 }

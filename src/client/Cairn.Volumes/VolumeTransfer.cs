@@ -44,6 +44,13 @@ public sealed class VolumeTransfer
         CancellationToken cancellationToken = default) =>
         _importer.ImportImageAsync(name, input, options ?? new VolumeImportOptions(), progress, cancellationToken);
 
+    /// <summary>Creates a volume as a copy of an open snapshot, which may be in another pool or cluster. Holes stay holes.</summary>
+    /// <param name="source">A snapshot, such as the result of <see cref="VolumeSnapshots.OpenTemporaryAsync"/>.</param>
+    /// <exception cref="VolumeExistsException">A volume with this name already exists, and is not an interrupted import.</exception>
+    public Task<VolumeInfo> CopyAsync(
+        string name, Volume source, IProgress<long>? progress = null, CancellationToken cancellationToken = default) =>
+        _importer.CopyAsync(name, source, progress, cancellationToken);
+
     /// <summary>Creates a volume from its data. An interrupted import of the same name is replaced.</summary>
     /// <param name="size">The size of the volume in bytes.</param>
     /// <param name="extents">
@@ -89,6 +96,22 @@ public sealed record VolumeImportOptions
 
     /// <summary>Whether to replace an unfinished import of the same name even if it is still running.</summary>
     public bool Force { get; init; }
+}
+
+/// <summary>Options for <see cref="VolumePool.MoveAsync"/>.</summary>
+public sealed record VolumeMoveOptions
+{
+    /// <summary>The name in the new pool. By default it stays the same.</summary>
+    public string? NewName { get; init; }
+
+    /// <summary>Whether to proceed even if clients that do not have the volume open would lose access to it.</summary>
+    public bool Force { get; init; }
+
+    /// <summary>Receives the number of bytes copied.</summary>
+    public IProgress<long>? Progress { get; init; }
+
+    /// <summary>Receives a sentence whenever the move has to wait, or slows down the volume's clients.</summary>
+    public IProgress<string>? Notices { get; init; }
 }
 
 /// <summary>The result of the import of a diff.</summary>

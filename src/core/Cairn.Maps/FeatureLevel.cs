@@ -43,6 +43,9 @@ public static class FeatureLevel
     /// <summary>Objects have locks, watches and binary omap keys, and the PG log stores the results of writes.</summary>
     public const uint ObjectLeases = 15;
 
+    /// <summary>Volumes can be moved between pools, and mirrored to another cluster.</summary>
+    public const uint VolumeMoves = 16;
+
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = ObjectLeases;
+    public const uint Latest = VolumeMoves;
 }

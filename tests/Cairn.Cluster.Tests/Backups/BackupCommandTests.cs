@@ -115,8 +115,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
             .Output.Contains($"{Volume} (policy {_name}) failed", StringComparison.Ordinal);
 
         Directory.Move($"{Work}/target", $"{Work}/unmounted");
-        using Process service = Process.Start(
-            "/bin/sh", ["-c", "exec \"$@\" 2>\"$0\"", $"{Work}/log", CairnExecutable.GetPath("cairn-backup"), "--conf", Cluster.ConfPath]);
+        using Process service = StartService();
         try
         {
             await Hang.UntilAsync(IsFailingAsync);
@@ -131,6 +130,55 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
             await service.WaitForExitAsync();
         }
     }
+
+    [Fact]
+    public async Task The_service_mirrors_a_volume_with_the_rights_in_the_guide_and_follows_a_failover()
+    {
+        (string standby, string profile) = ($"{_name}/{_name}", $"profile volumes pool={_name}");
+        await Cluster.CreatePoolAsync(_name, pgs: 4);
+        await Cluster.CairnAsync(
+            "auth", "add", $"client.{_name}", "mon", $"{profile}, profile volumes-backup pool={_name}", "osd", profile);
+        await Cluster.CairnAsync("auth", "issue", $"client.{_name}");
+        await Cluster.CairnAsync("backup", "target", "add-cluster", _name, Cluster.ConfPath, $"client.{_name}", _name);
+        await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "daily=1", "--from", Volume);
+        await Cluster.CairnAsync("backup", "setup");
+        Task WaitForAsync(string pool, string state) => Hang.UntilAsync(
+            () => Cluster.CairnAsync("volume", "ls", pool), list => list.Split('\n').Any(l => l.Contains(_name) && l.Contains(state)));
+
+        await Cluster.CairnAsync("backup", "create", _name, Volume);
+        await WaitForAsync(_name, "standby, lag");
+        await Cluster.CairnAsync("volume", "demote", Volume);
+        using Process service = StartService();
+        try
+        {
+            await WaitForAsync(_name, "ready for promotion");
+            await Cluster.CairnAsync("volume", "promote", standby);
+            await Cluster.CairnAsync("volume", "resize", standby, "+1M");
+            await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "10s=1", "--from", Volume, "--replace");
+            await Hang.UntilAsync(async () => await fixture.Pool.GetAsync(_name) is { Size: 10 << 20, Operation: VolumeOperation.None });
+        }
+        finally
+        {
+            service.Kill();
+            await service.WaitForExitAsync();
+            await Cluster.CairnAsync("backup", "policy", "rm", _name);
+        }
+    }
+
+    [Fact]
+    public async Task A_backup_after_a_move_is_still_incremental()
+    {
+        await Cluster.CreatePoolAsync(_name, pgs: 4);
+        await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+        await CreateAsync();
+        await Cluster.CairnAsync("volume", "move", Volume, _name, "--force");
+
+        Assert.Contains("incremental backup", await Cluster.CairnAsync("backup", "create", _name, $"{_name}/{_name}"));
+        Assert.Contains("2 of 2 backups", await Cluster.CairnAsync("backup", "verify", _name));
+    }
+
+    private Process StartService() => Process.Start(
+        "/bin/sh", ["-c", "exec \"$@\" 2>\"$0\"", $"{Work}/log", CairnExecutable.GetPath("cairn-backup"), "--conf", Cluster.ConfPath]);
 
     private async Task<string> CreateAsync(params string[] options) => (string)JsonNode.Parse(
         await Cluster.CairnAsync(["backup", "create", _name, Volume, "--format", "json", .. options]))![0]!["backup"]!["id"]!;

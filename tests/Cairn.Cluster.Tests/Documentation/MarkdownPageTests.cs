@@ -38,6 +38,7 @@ public sealed class MarkdownPageTests
     [InlineData("README.md")]
     [InlineData("docs/operations.md until Check cluster status", "docs/health.md", "docs/keys.md", "docs/linked.md")]
     [InlineData("docs/operations.md until Check cluster status", "docs/backups.md")]
+    [InlineData("docs/operations.md until Check cluster status", "docs/virtual-machines.md")]
     public Task The_commands_in_the_documentation_work(params string[] pages) => RunAsync(pages);
 
     internal static async Task RunAsync(params string[] pages)
@@ -54,7 +55,9 @@ public sealed class MarkdownPageTests
         {
             string script = Path.Combine(work.FullName, "script");
             string results = pages.Length == 1 ? ReadmeResults : pages.Contains("docs/keys.md") ? KeysResults
-                : pages.Contains("docs/backups.md") ? BackupResults : OperationsResults;
+                : pages.Contains("docs/backups.md") ? BackupResults
+                : pages.Contains("docs/virtual-machines.md") ? "openssl verify -CAfile db-tls/ca-cert.pem db-tls/client-cert.pem"
+                : OperationsResults;
             await File.WriteAllTextAsync(script, $"{PageScript.Generate(root, pages)}at=results\n{results}\n");
             ProcessResult run = await CairnExecutable.RunAsync(
                 Path.Combine(AppContext.BaseDirectory, "Documentation/host"),

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Text.Json;
 using Cairn.Cluster.Tests.Harness;
 
@@ -127,14 +128,10 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
         await cluster.CreatePoolAsync("secret", pgs: 8);
         await cluster.CairnAsync("volume", "create", "secret/tls", "4M");
         await cluster.CairnAsync("auth", "issue", "client.server", "--host", cluster.Address);
-        await cluster.CairnAsync("auth", "issue", "client.machine");
         await cluster.CairnAsync("auth", "add", "client.server", "mon", "allow rw", "osd", "allow rwx");
         await cluster.CairnAsync("auth", "add", "client.machine", "mon", "profile volumes pool=vms", "osd", "profile volumes pool=vms");
-        string certificates = Directory.CreateDirectory(Path.Combine(volumes.DataDirectory, "x509")).FullName;
-        string tls = Path.Combine(Path.GetDirectoryName(cluster.ConfPath)!, "tls");
-        File.Copy(Path.Combine(tls, "ca.crt"), Path.Combine(certificates, "ca-cert.pem"));
-        File.Copy(Path.Combine(tls, "client.machine.crt"), Path.Combine(certificates, "client-cert.pem"));
-        File.Copy(Path.Combine(tls, "client.machine.key"), Path.Combine(certificates, "client-key.pem"));
+        string certificates = Path.Combine(volumes.DataDirectory, "x509");
+        await cluster.CairnAsync("vm", "tls", "client.machine", certificates);
 
         int port = VolumeCluster.Port + 1;
         await using NbdServerProcess server = await NbdServerProcess.StartAsync(
@@ -153,6 +150,35 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
         ];
         await VolumeCluster.RunAsync("qemu-io", [.. asQemu, "-c", "write -P 5 0 3M", "-c", "read -P 5 0 3M"]);
         Assert.Contains("4 MiB", await VolumeCluster.RunAsync("qemu-img", ["info", .. asQemu]), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Qemu_keeps_its_disk_through_a_move_and_a_restart_of_the_server_and_can_still_use_the_old_name()
+    {
+        string uri = await volumes.CreateAsync("moving", "8M");
+        await volumes.Cluster.CreatePoolAsync("fast", pgs: 4);
+        using Process guest = Process.Start(new ProcessStartInfo(
+            "qemu-io", ["--image-opts", $"driver=nbd,server.type=unix,server.path={volumes.Socket},export=vms/moving,reconnect-delay=600"])
+        {
+            RedirectStandardInput = true, RedirectStandardOutput = true,
+        })!;
+        async Task WriteAsync(int number)
+        {
+            await guest.StandardInput.WriteLineAsync($"write -P {number} {number}M 1M");
+            Assert.Contains("wrote 1048576/1048576", await guest.StandardOutput.ReadLineAsync(), StringComparison.Ordinal);
+            await guest.StandardOutput.ReadLineAsync();
+        }
+
+        await WriteAsync(1);
+        await volumes.Cluster.CairnAsync("volume", "move", "vms/moving", "fast/moved", "--force");
+        await WriteAsync(2);
+        await volumes.KillServerAsync();
+        await volumes.StartServerAsync();
+        await WriteAsync(3);
+        guest.StandardInput.Close();
+        await guest.WaitForExitAsync();
+        await VolumeCluster.RunAsync(
+            "qemu-io", "-f", "raw", uri, "-c", "read -P 1 1M 1M", "-c", "read -P 2 2M 1M", "-c", "read -P 3 3M 1M");
     }
 
     [Fact]

@@ -18,6 +18,8 @@ namespace Cairn.Monitor.State.Tests.Volumes;
 internal sealed record Caller(ulong Id, string Host, string Entity = ClientCaps.Administrator)
 {
     public static Caller Admin { get; } = new(1, "console");
+
+    public bool FollowsMoves { get; init; } = true;
 }
 
 /// <summary>The leader of a cluster with the pools "vms" and "gold". Volumes are named NAME for the first, and gold/NAME.</summary>
@@ -68,7 +70,7 @@ internal sealed class CatalogWorld(World world)
     public ChangeResult Run(VolumeCommand command, Caller? by = null)
     {
         by ??= Caller.Admin;
-        command.Client = new VolumeClientInfo { Id = by.Id, Host = by.Host, Process = "test" };
+        command.Client = new VolumeClientInfo { Id = by.Id, Host = by.Host, Process = "test", FollowsMoves = by.FollowsMoves };
         command.Handle = command.Handle == 0 ? ++_handles : command.Handle;
         if (VolumeService.IsQuery(command))
         {
@@ -138,6 +140,24 @@ internal sealed class CatalogWorld(World world)
             new() { Kind = volume.Record.Job.Kind, OpenedVersion = handle.OpenedVersion, LockEpoch = world.Map.Epoch.Value };
         return Run(new() { Volumes = { new VolumeTarget { Pool = volume.Pool, Id = volume.Record.Id } }, Handle = handle.Number,
             FinishJob = finish }, by);
+    }
+
+    /// <summary>Sends the commands of a move, until one is refused or the client dies after this many steps.</summary>
+    public ChangeResult Move(string path, string to, Caller? by = null, int steps = 4)
+    {
+        (by, VolumeTarget source) = (by ?? Caller.Admin, GetTarget(path));
+        ChangeResult result = Run(to, new() { Volumes = { source }, MoveBegin = new(), Force = true }, by);
+        if (result.Status != CommandStatus.Ok || steps == 1)
+        {
+            return result;
+        }
+
+        VolumeTarget copy = new() { Pool = GetTarget(to).Pool, Id = result.Volume!.Id };
+        Acquire(new(copy.Pool, copy.Id), by, result.Volume.OpenedVersion);
+        VolumeMoveCommit commit = new() { LockEpoch = world.Map.Epoch.Value };
+        Array.ForEach(GetSnapshotIds(this[path]), id => Run(new() { Volumes = { copy }, MoveStep = new() { Snapshot = id } }, by));
+        result = steps == 2 ? result : Run(path, new() { Volumes = { GetTarget(to) }, MovePace = new() { Paused = true } }, by);
+        return result.Status != CommandStatus.Ok || steps < 4 ? result : Run(new() { Volumes = { copy, source }, MoveCommit = commit }, by);
     }
 
     public ChangeResult RemovePool(string name, bool force = false) =>

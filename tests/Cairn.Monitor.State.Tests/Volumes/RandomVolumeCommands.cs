@@ -16,7 +16,8 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
         int process = random.Next(1, 4);
         Caller by = new((ulong)process, $"host{process}");
         VolumeUpdate label = new() { StrictLock = force, Labels = { new Maps.Wire.Option { Name = snapshot, Value = force ? "x" : "" } } };
-        _ = random.Next(world.World.State.ActiveFeatureLevel >= FeatureGates.Publications ? 32 : 24) switch
+        uint level = world.World.State.ActiveFeatureLevel;
+        _ = random.Next(level >= FeatureGates.VolumeMoves ? 37 : level >= FeatureGates.Publications ? 32 : 24) switch
         {
             0 or 1 => world.Create(path, by),
             2 or 3 => world.Clone(Pick(Paths), snapshot, path, by),
@@ -36,6 +37,8 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
             24 => world.Run(path, new() { RemoveDeferred = new() { RetentionMs = 0 }, Force = force }, by),
             25 => world.Run(path, new() { SnapshotRemoveDeferred = new() { Snapshots = { snapshot } } }, by),
             26 or 27 => CloneLiveVolume(Pick(Paths), path, by),
+            32 => SetRole(path, (VolumeMirrorRole)random.Next(6), force, by),
+            > 32 => world.Move(path, (path.Contains('/') ? "" : "gold/") + Pick(Paths[..3]), by, steps: random.Next(1, 9)),
             >= 28 => ChangePublication(path, $"node{process}", isPublished: random.Next(2) == 0, isShared: force),
             _ => UseHandle(),
         };
@@ -56,6 +59,13 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
         return world.Run(path, isPublished
             ? new() { Publish = new() { Entity = entity, Shared = isShared, Version = version } }
             : new() { Unpublish = new() { Entity = entity, Version = version } });
+    }
+
+    private object SetRole(string path, VolumeMirrorRole role, bool force, Caller by)
+    {
+        ulong version = world.Run(path, new() { Describe = new() }).Volume?.Volumes[0].Record.Mirror?.Version ?? 0;
+        VolumeMirrorState mirror = new() { Id = new('a', 32), Role = role, Version = version };
+        return world.Run(path, new() { SetMirror = new() { Mirror = mirror }, Force = force }, by);
     }
 
     private object AdvanceTime()

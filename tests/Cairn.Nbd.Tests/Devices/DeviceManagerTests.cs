@@ -253,6 +253,62 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     public void Only_a_plain_pool_and_volume_name_is_safe(string name, bool isSafe) =>
         Assert.Equal(isSafe, (CreateBackend() with { Volume = name }).HasSafeName);
 
+    [Fact]
+    public async Task A_guests_device_is_neither_given_to_another_guest_nor_detached_by_one_or_by_hand()
+    {
+        DeviceManager devices = Start(_cluster!);
+        await AttachAsync(devices, new Guest("a"));
+        ErrorAssert.Is(ErrorCode.VolumeAttached, await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("b"))));
+        ErrorAssert.Is(ErrorCode.VolumeAttached, await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices)));
+        ErrorAssert.Is(ErrorCode.VolumeMounted, await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, force: false)));
+        await devices.ReleaseAsync("b", "");
+        Assert.False(_driver.IsDisconnected);
+        await devices.ReleaseAsync("a", "");
+        Assert.True(_driver.IsDisconnected);
+    }
+
+    [Fact]
+    public async Task A_read_only_device_stays_until_its_last_guest_has_stopped()
+    {
+        DeviceManager devices = Start(_cluster!);
+        await AttachAsync(devices, new Guest("a"), isReadOnly: true);
+        await AttachAsync(devices, new Guest("b"), isReadOnly: true);
+        await devices.ReleaseAsync("a", "");
+        Assert.False(_driver.IsDisconnected);
+        await devices.ReleaseAsync("b", "");
+        Assert.True(_driver.IsDisconnected);
+    }
+
+    [Fact]
+    public async Task A_guest_starts_only_if_no_other_host_runs_it_and_arrives_only_if_one_does()
+    {
+        DeviceManager devices = Start(_cluster!);
+        ErrorAssert.Is(ErrorCode.Refused, await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("a", true))));
+        _cluster!.OtherWriters = [new() { Client = new() { Host = "hv2" } }];
+        ErrorAssert.Is(ErrorCode.VolumeInUse, await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("a"))), "hv2");
+        (_cluster.OtherWriters, _cluster.LockConflict) = ([], "is locked by a host that has crashed");
+        Assert.Equal("", (await AttachAsync(devices, new Guest("a"))).Problem);
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("third")]
+    public async Task An_arriving_guest_takes_the_lock_at_its_first_write_but_only_from_its_old_host(string intruder)
+    {
+        await using Volume source = await _world.TakeOverAsync("source");
+        _cluster!.OtherWriters = [new()];
+        await AttachAsync(Start(_cluster), new Guest("a", IsIncoming: true));
+        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Read, 0, 512)).Error);
+        await source.WriteAsync(0, new byte[512]);
+        await using Volume owner = intruder == "" ? source : await _world.TakeOverAsync(intruder);
+
+        NbdError error = (await _driver.SendRequestAsync(CommandCode.Write, 0, 512, new byte[512])).Error;
+        Assert.Equal((intruder == "", intruder), (error == NbdError.None, _world.Pool.GetLockOwners(owner.Info)[0].Endpoint));
+    }
+
+    private static Task<DeviceStatus> AttachAsync(DeviceManager devices, Guest guest, bool isReadOnly = false) =>
+        devices.AttachAsync(Name, isReadOnly, takeOver: false, CancellationToken.None, guest).WaitAsync(Limit);
+
     private static Task<DeviceStatus> AttachAsync(DeviceManager devices, bool isReadOnly = false, bool take = false) =>
         devices.AttachAsync(Name, isReadOnly, take, CancellationToken.None).WaitAsync(Limit);
 
@@ -266,9 +322,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         Task<IDeviceVolumeProvider> answer = cluster is null
             ? new TaskCompletionSource<IDeviceVolumeProvider>().Task
             : Task.FromResult(cluster);
-        DeviceMarkerSet detached = new(Path.Combine(_directory, "ended"));
-        DeviceMarkerSet lost = new(Path.Combine(_directory, "lost"));
-        DeviceManager devices = new(host, new DeviceSymlinkManager(host, _directory, "/no-udev"), detached, lost, answer);
+        DeviceManager devices = new(host, new DeviceSymlinkManager(host, _directory, "/no-udev"), new DeviceMarkers(_directory), answer);
         devices.Start();
         return devices;
     }

@@ -1,4 +1,5 @@
 using Cairn.Client;
+using Cairn.Maps.Volumes;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
@@ -12,6 +13,8 @@ internal sealed class FakeDeviceVolumeProvider(Volume volume) : IDeviceVolumePro
 
     /// <summary>A description of the other lock owner, or null if there is none.</summary>
     public string? LockConflict { get; set; }
+
+    public VolumeHandle[] OtherWriters { get; set; } = [];
 
     /// <summary>The error with which acquiring the lock fails, or null if it succeeds.</summary>
     public CairnException? Outage { get; set; }
@@ -52,6 +55,8 @@ internal sealed class FakeDeviceVolumeProvider(Volume volume) : IDeviceVolumePro
         LockConflict = force ? null : LockConflict;
         return Outage is { } outage ? Task.FromException<string?>(outage) : Task.FromResult(LockConflict);
     }
+
+    public Task<VolumeHandle[]> ListOtherWritersAsync(Export export, CancellationToken cancellationToken) => Task.FromResult(OtherWriters);
 
     public Task<string?> ReacquireLockOrGetConflictAsync(Export export, CancellationToken cancellationToken) =>
         AcquireLockOrGetConflictAsync(export, force: false, cancellationToken);

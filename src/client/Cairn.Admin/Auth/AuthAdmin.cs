@@ -73,6 +73,21 @@ public sealed class AuthAdmin
         default) =>
         new CertificateIssuance(_monitors, request, options).RunAsync(cancellationToken);
 
+    /// <summary>Issues a further certificate to a client, in a directory from which QEMU can use it for NBD over TLS.</summary>
+    public async Task<IssuedCertificate> IssueForQemuAsync(string client, string directory, CancellationToken cancellationToken = default)
+    {
+        await GetClientAsync(client, cancellationToken);
+        IssuedCertificate issued = await IssueForServiceAsync(client, directory, cancellationToken, ifNeeded: false);
+        foreach ((string link, string file) in
+            new[] { ("ca-cert.pem", TrustedCas.FileName), ("client-cert.pem", $"{client}.crt"), ("client-key.pem", $"{client}.key") })
+        {
+            File.Delete(Path.Combine(directory, link));
+            File.CreateSymbolicLink(Path.Combine(directory, link), file);
+        }
+
+        return issued;
+    }
+
     /// <summary>
     /// Adds a client that can use only the volumes that are published to it, unless it exists, and certifies its key. Its earlier
     /// certificates are revoked. This needs no more than <c>profile volume-host-issuer</c>.
@@ -241,10 +256,12 @@ public sealed class AuthAdmin
     }
 
     /// <summary>Gives this host a certificate of a client that runs on several hosts, unless it has a valid one.</summary>
-    internal async Task<IssuedCertificate> IssueForServiceAsync(string client, string? tlsDirectory, CancellationToken token)
+    internal async Task<IssuedCertificate> IssueForServiceAsync(
+        string client, string? tlsDirectory, CancellationToken token, bool ifNeeded = true)
     {
         IssuedCertificate issued = await IssueAsync(
-            new CertificateRequest(EntityName.Parse(client), [], KeepOld: true), new(TlsDirectory, tlsDirectory, IfNeeded: true), token);
+            new CertificateRequest(EntityName.Parse(client), [], KeepOld: true),
+            new(TlsDirectory, tlsDirectory, IfNeeded: ifNeeded), token);
         PemFile.WriteTrustedCas(issued.TlsDirectory, TrustedCas.Read(TlsDirectory));
         return issued;
     }

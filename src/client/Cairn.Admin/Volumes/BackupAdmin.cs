@@ -59,16 +59,18 @@ public sealed class BackupAdmin
     /// <param name="tlsDirectory">The directory for the certificate, or null for the configured one.</param>
     public async Task<IssuedCertificate> SetUpAsync(string? tlsDirectory = null, CancellationToken cancellationToken = default)
     {
-        IReadOnlySet<long> used = await (await OpenAsync(create: true, cancellationToken)).ListPoolsAsync(cancellationToken);
-        IEnumerable<Maps.Pool> pools = (await _monitors.GetMapAsync(cancellationToken)).Pools.Values.Where(pool => used.Contains(pool.Id));
-        await GrantAsync(pools.Select(static pool => pool.Name), cancellationToken);
+        var used = await (await OpenAsync(create: true, cancellationToken)).ListPoolsAsync(cancellationToken);
+        Maps.OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        await GrantAsync(
+            [.. from u in used where map.Pools.ContainsKey(u.Pool) select (map.Pools[u.Pool].Name, u.IsMirrored)], cancellationToken);
         return await new AuthAdmin(_monitors).IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
     }
 
-    /// <summary>Adds a policy, and gives the service the profile volumes-admin and read access to the data in its pools.</summary>
+    /// <summary>Adds a policy, and gives the service the profile volumes-backup for its pools, and volumes if they are mirrored.</summary>
     public async Task AddPolicyAsync(BackupPolicy policy, bool replace = false, CancellationToken cancellationToken = default) =>
         await (await OpenAsync(create: false, cancellationToken))
-            .AddPolicyAsync(policy, replace, pools => GrantAsync(pools, cancellationToken), cancellationToken);
+            .AddPolicyAsync(
+                policy, replace, (pools, writes) => GrantAsync([.. pools.Select(p => (p, writes))], cancellationToken), cancellationToken);
 
     /// <summary>Forgets a target that no policy uses, and removes the snapshots that were kept for it. Its backups stay.</summary>
     public async Task RemoveTargetAsync(string name, CancellationToken cancellationToken = default) =>
@@ -97,8 +99,13 @@ public sealed class BackupAdmin
     }
 
     /// <summary>Capabilities can only be replaced as a whole, so this repeats until a concurrent change has not dropped ours.</summary>
-    private async Task GrantAsync(IEnumerable<string> pools, CancellationToken token)
+    private async Task GrantAsync((string Name, bool Writes)[] pools, CancellationToken token)
     {
+        string[] GetGrants(string profile) =>
+        [
+            .. pools.Select(p => $"profile {profile} pool={p.Name}"),
+            .. pools.Where(static p => p.Writes).Select(static p => $"profile volumes pool={p.Name}"),
+        ];
         static string Add(string? caps, string[] grants) => string.Join(
             ", ", (caps ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Union(grants));
         AuthAdmin auth = new(_monitors);
@@ -106,10 +113,8 @@ public sealed class BackupAdmin
         {
             ClientInfo? old = (await auth.ListClientsAsync(token)).FirstOrDefault(static info => info.Entity == Client);
             ClientCapabilities caps = new(
-                Add(old?.Mon, ["allow rx", .. pools.Select(static pool => $"profile volumes-admin pool={pool}")]),
-                Add(
-                    old?.Osd,
-                    [$"allow rw pool={BackupCatalog.PoolName}", .. pools.Select(static p => $"profile volumes-read-only pool={p}")]));
+                Add(old?.Mon, ["allow rx", .. GetGrants("volumes-backup")]),
+                Add(old?.Osd, [$"allow rw pool={BackupCatalog.PoolName}", .. GetGrants("volumes-read-only")]));
             if (old is not null && (Add(old.Mon, []), Add(old.Osd, [])) == (caps.Mon, caps.Osd))
             {
                 return;

@@ -201,23 +201,25 @@ public sealed class VolumeAdmin
     public async Task<VolumeInfo> CopyAsync(
         VolumePath from, VolumePath to, TransferCounter count, CancellationToken cancellationToken = default)
     {
-        const int ChunkBytes = 4 << 20, ReadsInFlight = 8;
         VolumePool volumes = await OpenPoolAsync(from.Pool, cancellationToken);
         VolumePool destination = await OpenPoolAsync(to.Pool, cancellationToken);
         await using Volume source = await (from.Snapshot is null
             ? volumes.Snapshots.OpenTemporaryAsync(from.Name, cancellationToken)
             : volumes.Snapshots.OpenAsync(from.Name, from.Snapshot, cancellationToken));
-        IAsyncEnumerable<(long, ReadOnlyMemory<byte>)> extents = source.MapChangesAsync(null, 0, source.Size, cancellationToken)
-            .SelectMany(static e =>
-                Enumerable.Sequence(0, e.Length - 1, ChunkBytes).Select(at => (Offset: e.Offset + at, Left: e.Length - at)))
-            .SelectPipelinedAsync(ReadsInFlight, async chunk =>
-            {
-                Memory<byte> data = new byte[Math.Min(chunk.Left, ChunkBytes)];
-                await source.ReadAsync(chunk.Offset, data, cancellationToken);
-                return (chunk.Offset, (ReadOnlyMemory<byte>)data);
-            });
-        return await destination.Transfer.ImportExtentsAsync(
-            to.Name, source.Size, extents, source.Info.ObjectSize, count, cancellationToken);
+        return await destination.Transfer.CopyAsync(to.Name, source, count, cancellationToken);
+    }
+
+    /// <summary>Moves a volume to another pool. See <see cref="VolumePool.MoveAsync"/>.</summary>
+    /// <exception cref="AdminException">Kubernetes refers to the volume by its pool and ID, which a move changes.</exception>
+    public async Task<VolumeInfo> MoveAsync(
+        VolumePath from, VolumePath to, bool force, TransferCounter count, CancellationToken cancellationToken = default)
+    {
+        VolumePool volumes = await OpenPoolAsync(from.Pool, cancellationToken);
+        VolumeInfo volume = await volumes.GetAsync(from.Name, cancellationToken);
+        VolumeMoveOptions options = new() { NewName = to.Name, Force = force, Progress = count, Notices = new NoticeForwarder(_monitors) };
+        return volume.Labels.ContainsKey("csi/request")
+            ? throw new AdminException(ErrorCode.VolumeInUse, $"cannot move volume {from}: Kubernetes manages it; clone its claim instead")
+            : await volumes.MoveAsync(volume, await OpenPoolAsync(to.Pool, cancellationToken), options, cancellationToken);
     }
 
     private static string? GetPoolProblem(OsdMap map, string name)
@@ -268,5 +270,10 @@ public sealed class VolumeAdmin
         {
             throw new AdminException(ErrorCode.PgUnavailable, $"cannot list the volumes in pool '{pool}': {problem}");
         }
+    }
+
+    private sealed class NoticeForwarder(MonitorConnection monitors) : IProgress<string>
+    {
+        public void Report(string value) => monitors.Notify(value);
     }
 }

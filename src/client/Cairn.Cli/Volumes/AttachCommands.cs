@@ -35,13 +35,16 @@ internal static class AttachCommands
                 "--key-file FILE",
                 "Unlock an encrypted (LUKS) volume with the entire contents of this file, and print the path of the decrypted device. "
                 + "An empty volume is encrypted first. After a resize, run the command again to grow the device."),
-            async (cli, path, readOnly, breakLock, shared, keyFile) =>
+            Guest,
+            async (cli, path, readOnly, breakLock, shared, keyFile, guest) =>
             {
                 using ITimer notice = cli.Time.CreateTimer(
                     _ => cli.Notify("cairn-nbd is waiting for the cluster; see its log for details"), null, NoticeDelay,
                     Timeout.InfiniteTimeSpan);
                 byte[]? key = keyFile is null ? null : Commands.EncryptionCommands.ReadKey(keyFile);
-                VolumeAttachOptions options = new() { IsReadOnly = readOnly, IsShared = shared, BreakLock = breakLock, Passphrase = key };
+                VolumeAttachOptions options = key is null || guest.VirtualMachine is null
+                    ? guest with { IsReadOnly = readOnly, IsShared = shared, BreakLock = breakLock, Passphrase = key }
+                    : throw Usage("--key-file cannot be combined with --vm");
                 Task<VolumeAttachment> attaching = key is null
                     ? new VolumeAttacher().AttachAsync($"{path}", options, cli.Token)
                     : cli.Admin.Volumes.AttachAsync(path, options, cli.Token);
@@ -50,17 +53,32 @@ internal static class AttachCommands
         Define(
             "detach", "Detach a volume from this host. Unmount it first.", Target,
             Force("Detach even if the device is in use or the cluster is unreachable. Processes that are using the device get I/O errors."),
-            (cli, path, force) => new VolumeAttacher().DetachAsync($"{path}", force, cli.Token)),
+            Text("--vm NAME", "Detach it from this virtual machine, which must have stopped or released it."),
+            (cli, path, force, vm) => vm is null or ""
+                ? new VolumeAttacher().DetachAsync($"{path}", force, cli.Token)
+                : new VolumeAttacher().ReleaseAsync(vm, $"{path}", cancellationToken: cli.Token)),
         Define("attached", "List the volumes attached to this host.", async cli => await cli.Show<IReadOnlyList<AttachedVolumeView>>(
             [.. (await new VolumeAttacher().ListAsync(cli.Token)).Select(AttachedVolumeView.From)],
-            static all => TextTable.Format("PATH|DEVICE|>SIZE|MODE|STATE", all, static v =>
+            static all => TextTable.Format("PATH|DEVICE|>SIZE|MODE|VM|STATE", all, static v =>
                 [v.Path, v.Device, v.Size > 0 ? FormatBytes(v.Size) : "", v.ReadOnly ? "read-only" : v.Shared ? "shared" : "read-write",
-                    v.State]))),
+                    v.Vm, v.State]))),
         DefineServe(),
     ];
 
     private static Parameter<VolumePath> Target => VolumeCommands.PathOf(
         "volume", "Volume, as POOL/NAME, or snapshot, as POOL/NAME@SNAPSHOT. A snapshot is always read-only.", hasSnapshot: null);
+
+    private static Parameter<VolumeAttachOptions> Guest
+    {
+        get
+        {
+            var vm = Text("--vm NAME", "Attach the volume as a disk of this virtual machine. libvirt's hook does this when it starts one.");
+            var incoming = Flag("--incoming", "The virtual machine is migrating to this host, and its old host still has the lock.");
+            return Combine([vm, incoming], cli => vm.Get(cli) is "" || (incoming.Get(cli) && vm.Get(cli) is null)
+                ? throw Usage("specify the virtual machine's name with --vm")
+                : new VolumeAttachOptions { VirtualMachine = vm.Get(cli), IsIncoming = incoming.Get(cli) });
+        }
+    }
 
     /// <summary>Defines the command that replaces this process with `cairn-nbd`, for the selected cluster.</summary>
     private static Command DefineServe()
@@ -105,8 +123,9 @@ internal static class AttachCommands
 /// <param name="State">"ok", or a description of the problem.</param>
 /// <param name="Code">The error code for the state, or null if there is none.</param>
 internal sealed record AttachedVolumeView(string Volume, string Path, string Device, long Size, bool ReadOnly, bool Shared, string State,
-    string? Code)
+    string? Code, string Vm)
 {
     public static AttachedVolumeView From(VolumeAttachment a) =>
-        new(a.Volume, a.Path, a.Device, a.Size, a.IsReadOnly, a.IsShared, a.Problem.Length > 0 ? a.Problem : "ok", a.ProblemCode);
+        new(a.Volume, a.Path, a.Device, a.Size, a.IsReadOnly, a.IsShared, a.Problem.Length > 0 ? a.Problem : "ok", a.ProblemCode,
+            a.VirtualMachines);
 }

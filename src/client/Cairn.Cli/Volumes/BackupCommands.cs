@@ -21,6 +21,12 @@ internal static class BackupCommands
     private static Parameter<string> KeyFile => LocalPath(
         "--key-file FILE", "Encryption key for a location, or - for standard input. Create one with 'openssl rand -hex 32'.");
 
+    private static Parameter<int> DutyCycle => Integer(
+        "--duty-cycle PERCENT", "Share of the time in which a backup reads from a volume that is in use.",
+        BackupCatalog.DefaultDutyCycle, 1, 100);
+
+    private static Parameter<bool> ReplaceTarget => Flag("--replace", "Replace all settings of an existing target.");
+
     /// <summary>A location needs neither the cluster nor its configuration.</summary>
     private static Parameter<Task<BackupRepository>> Repository
     {
@@ -40,10 +46,7 @@ internal static class BackupCommands
         Define(
             "add", "Add a directory or an S3 bucket as a target. The cluster stores its credentials and key.", TargetName,
             Value("location", $"Where to store the backups: {LocationHelp}", ParseLocation), KeyFile,
-            Integer(
-                "--duty-cycle PERCENT", "Share of the time in which a backup reads from a volume that is in use.",
-                BackupCatalog.DefaultDutyCycle, 1, 100),
-            Flag("--replace", "Replace all settings of an existing target."),
+            DutyCycle, ReplaceTarget,
             async (cli, name, url, key, duty, replace) =>
             {
                 BackupLocation location = GetLocation(url, key);
@@ -51,9 +54,19 @@ internal static class BackupCommands
                 await cli.ShowAsync(catalog.AddTargetAsync(name, location, duty, replace, cli.Token), static t =>
                     [$"added target {t.Name}{(t.IsEncrypted ? "; keep a copy of the key, because a restore needs it" : "")}"]);
             }),
+        Define(
+            "add-cluster", "Add a pool of another cluster as a target. Each volume that is backed up gets a standby copy there.",
+            TargetName,
+            LocalPath("config", "Configuration file of the other cluster, as written by 'cairn auth join --conf FILE'."),
+            Text("client", "Client to authenticate as in the other cluster, such as client.mirror."),
+            Text("pool", "Pool in the other cluster."), DutyCycle, ReplaceTarget,
+            async (cli, name, config, client, pool, duty, replace) => await cli.ShowAsync(
+                (await cli.Admin.Backups.OpenAsync(create: true, cli.Token))
+                    .AddClusterTargetAsync(name, config, client, pool, duty, replace, cli.Token),
+                static t => [$"added target {t.Name}"])),
         Define("ls", "List the targets.", async cli => await cli.ShowAsync((await OpenAsync(cli)).ListTargetsAsync(cli.Token), static all =>
             TextTable.Format("TARGET|LOCATION|ENCRYPTED|>DUTY CYCLE", all, static t =>
-                [t.Name, t.Url, t.IsEncrypted ? "yes" : "no", $"{t.DutyCycle}%"]))),
+                [t.Name, t.Pool == "" ? t.Url : $"pool {t.Pool} of {t.Url}", t.IsEncrypted ? "yes" : "no", $"{t.DutyCycle}%"]))),
         Define("rm", "Remove a target and the snapshots that are kept for it, but not its backups.", TargetName, async (cli, name) =>
         {
             await cli.Admin.Backups.RemoveTargetAsync(name, cli.Token);
@@ -93,7 +106,7 @@ internal static class BackupCommands
         }));
 
     public static Command Create() => Group(
-        "backup", "Back up volumes to S3 or to a directory, and restore them.",
+        "backup", "Back up volumes to S3, a directory or another cluster, and restore them.",
         Targets, Policies,
         Define(
             "setup", "Create the client of the service cairn-backup, and its certificate for this host. Can be repeated.",
@@ -106,9 +119,10 @@ internal static class BackupCommands
             CreateAsync),
         Define("status", "Show the last backup of each volume that a policy selects.", cli => cli.ShowAsync(
             cli.Admin.Backups.GetStatusAsync(cli.Token),
-            static all => TextTable.Format("VOLUME|POLICY|TARGET|LAST BACKUP|ID|STATE", all, s =>
+            static all => TextTable.Format("VOLUME|POLICY|TARGET|LAST BACKUP|>LAG|ID|STATE", all, s =>
             [
-                s.Volume, s.Policy, s.Target, FormatTime(s.LastSuccess), s.LastBackup,
+                s.Volume, s.Policy, s.Target, FormatTime(s.LastSuccess),
+                s.LagSeconds is { } lag ? FormatDuration(TimeSpan.FromSeconds(lag)) : "", s.LastBackup,
                 s.Error != "" ? $"failed: {s.Error}" : s.IsLate ? "late" : s.LastSuccess is null ? "pending" : "ok",
             ]))),
         Define(
@@ -146,7 +160,7 @@ internal static class BackupCommands
         IReadOnlyList<BackupResult> results = [];
         await TransferProgress.RunAsync(
             cli, path.Name, async count => results = await catalog.CreateAsync(target, volume, isFull, count, cli.Token));
-        await cli.Show(results, static all => all.Select(static r =>
+        await cli.Show(results, static all => all.Select(static r => r.Standby != "" ? $"sent {FormatBytes(r.ReadBytes)} to {r.Standby}" :
             $"{(r.IsResumed ? "completed the interrupted" : "created the")} {(r.IsFull ? "full" : "incremental")} backup {r.Backup.Id}: "
             + $"read {FormatBytes(r.ReadBytes)}, stored {FormatBytes(r.StoredBytes)}"));
     }

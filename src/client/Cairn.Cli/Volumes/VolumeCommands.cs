@@ -167,11 +167,31 @@ internal static class VolumeCommands
                 : $"volume {volume} was not published to {client}");
         });
 
+    private static Command[] Mirroring =>
+    [
+        Define(
+            "demote", "Make the primary copy of a mirrored volume read-only. Its next backup hands over to the other copy.", Volume,
+            Evict("Demote the volume even if it is open."),
+            (cli, path, force) => ChangeAsync(cli, path, pool => pool.Mirrors.DemoteAsync(path.Name, force, cli.Token), static v =>
+                v.MirrorRole != MirrorRole.Demoted ? $"volume {v} is already a standby"
+                : $"demoted volume {v}; the other copy can be promoted after the next backup, which 'cairn backup create' starts now")),
+        Define(
+            "promote",
+            "Make a copy of a mirrored volume the primary one, which can be written. The other copy must have been demoted and backed up.",
+            Volume, Force("Promote a standby without its other copy, whose changes since the last backup it then lacks."),
+            (cli, path, force) => ChangeAsync(cli, path, pool => pool.Mirrors.PromoteAsync(path.Name, force, cli.Token), static v =>
+                $"promoted volume {v}"
+                + (v.Synchronized is { } at ? $", which last received the state of {FormatTimestamp(at.ToUnixTimeMilliseconds())}" : ""))),
+        Define(
+            "unmirror", "Stop mirroring a primary volume, and remove its mirror snapshots. The other copy is not removed.", Volume,
+            (cli, path) => ChangeAsync(cli, path, pool => pool.Mirrors.DisableAsync(path.Name, cli.Token), static v =>
+                $"volume {v} is no longer mirrored; a backup policy that selects it will mirror it again")),
+    ];
+
     public static Command Create() => Group(
         "volume", "Manage volumes: block devices for virtual machines and hosts.",
-        [.. Basics, Remove, Trash, BreakLock, Publish, Unpublish, .. SnapshotCommands.All, .. VolumeTransferCommands.All,
-            .. AttachCommands.All,
-            BenchCommands.OnVolumes]);
+        [.. Basics, Remove, Trash, BreakLock, Publish, Unpublish, .. Mirroring, .. SnapshotCommands.All,
+            .. VolumeTransferCommands.All, .. AttachCommands.All, BenchCommands.OnVolumes]);
 
     /// <param name="hasSnapshot">Whether the path must name a snapshot or must not, or null if it may.</param>
     public static Parameter<VolumePath> PathOf(string name, string description, bool? hasSnapshot = false) =>
@@ -219,7 +239,7 @@ internal static class VolumeCommands
         : to.Pool == old.Pool && to.Snapshot is null ? to.Name
         : throw new AdminException(
             ErrorCode.InvalidArgument,
-            "cannot move a volume to another pool by renaming it; copy it with 'cairn volume cp'");
+            "cannot move a volume to another pool by renaming it; use 'cairn volume move'");
 
     private static VolumeSettings ParseSetting(string variable, string value)
     {

@@ -7,7 +7,7 @@ using static Cairn.Cli.Volumes.VolumeCommands;
 
 namespace Cairn.Cli.Volumes;
 
-/// <summary>`cairn volume cp`, `export` and `import` for raw images, and `export-diff` and `import-diff` for diffs.</summary>
+/// <summary>`cairn volume cp` and `move`, `export` and `import` for raw images, and `export-diff` and `import-diff` for diffs.</summary>
 internal static class VolumeTransferCommands
 {
     public static Command[] All =>
@@ -20,6 +20,17 @@ internal static class VolumeTransferCommands
                 TransferView moved =
                     await TransferProgress.RunAsync(cli, source.Name, count => cli.Admin.Volumes.CopyAsync(source, copy, count, cli.Token));
                 await ShowTransfer(cli, moved, $"copied {source} to {copy}: {moved.Throughput}");
+            }),
+        Define(
+            "move", "Move a volume and its snapshots to another pool, even while it is in use. Its I/O pauses briefly at the end.",
+            VolumeCommands.Volume, Text("destination", "Pool to move it to, or POOL/NAME to rename it as well."),
+            Force("Proceed even if clients that do not have the volume open would lose access to it."),
+            async (cli, source, text, force) =>
+            {
+                VolumePath to = text.Contains('/', StringComparison.Ordinal) ? ParsePath(text, hasSnapshot: false) : new(text, source.Name);
+                TransferView moved = await TransferProgress.RunAsync(
+                    cli, source.Name, count => cli.Admin.Volumes.MoveAsync(source, to, force, count, cli.Token));
+                await ShowTransfer(cli, moved, $"moved {source} to {to}: {moved.Throughput}");
             }),
         Define(
             "export", "Export a point-in-time copy of a volume as a sparse raw image, even while the volume is in use.",

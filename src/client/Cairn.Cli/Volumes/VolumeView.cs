@@ -49,6 +49,14 @@ internal sealed record VolumeView(
         string?[] parts =
         [
             volume.Damage.Length > 0 ? $"damaged: {volume.Damage}" : report.IsReadable ? operation : $"unavailable: {operation}",
+            volume.MirrorRole switch
+            {
+                MirrorRole.None => null,
+                MirrorRole.Standby when volume.Synchronized is { } at => "standby, lag "
+                    + FormatDuration(TimeSpan.FromSeconds(Math.Max(0, (long)(TimeProvider.System.GetUtcNow() - at).TotalSeconds))),
+                MirrorRole.Ready => "ready for promotion",
+                var role => role.ToString().ToLowerInvariant(),
+            },
             report.PoolProblem ?? (volume.WaitReason.Length > 0 ? $"waiting: {volume.WaitReason}" : null),
         ];
         return string.Join("; ", parts.OfType<string>().DefaultIfEmpty("ok"));

@@ -162,7 +162,7 @@ internal sealed class CatalogClient
         OpenHandle[] handles;
         lock (_lock)
         {
-            handles = [.. _handles.Values.OfType<OpenHandle>().Where(h => (h.Description.Pool, h.Record.Id) == (volume.PoolId, volume.Id))];
+            handles = [.. _handles.Values.OfType<OpenHandle>().Where(h => (h.Pool, h.Record.Id) == (volume.PoolId, volume.Id))];
         }
 
         return handles.Length == 0 ? Task.CompletedTask : CheckAsync(handles, confirm: true);
@@ -170,7 +170,7 @@ internal sealed class CatalogClient
 
     private async Task<VolumeReply> SendWithRetryAsync(VolumeCommand command, CancellationToken cancellationToken)
     {
-        command.Client = new VolumeClientInfo { Id = Client.Id, Host = Client.HostName, Process = ProcessName };
+        command.Client = new VolumeClientInfo { Id = Client.Id, Host = Client.HostName, Process = ProcessName, FollowsMoves = true };
         for (long started = Time.GetTimestamp(); ; await Task.Delay(RetryDelay, Time, cancellationToken).NoContext())
         {
             if (!Client.HasVolumeCatalog)

@@ -12,8 +12,8 @@ internal sealed class OpenHandle
 
     private readonly Lock _lock = new();
     private readonly CatalogClient _catalog;
-    private readonly VolumeTarget[] _targets;
     private readonly VolumeOpen _open;
+    private volatile VolumeTarget[] _targets;
     private volatile VolumeException? _error;
     private long _confirmedAt;
     private Action? _onChanged;
@@ -50,6 +50,12 @@ internal sealed class OpenHandle
     public VolumeDescription Description { get; }
 
     public VolumeRecord Record { get; private set; }
+
+    /// <summary>The pool that <see cref="Record"/> belongs to. Both change when the volume is moved.</summary>
+    public long Pool => _targets[0].Pool;
+
+    /// <summary>The limits by which a move of the volume slows down its clients, or null.</summary>
+    public VolumeMovePace? Pace { get; private set; }
 
     /// <summary>The latest epoch in which the handle is known to have been valid, and <see cref="Record"/> to have been current.</summary>
     public long VerifiedEpoch { get; private set; }
@@ -102,7 +108,8 @@ internal sealed class OpenHandle
         {
             throw new VolumeException(
                 ErrorCode.Unavailable,
-                "cannot verify the volume's state: the monitors are loading the volume catalog, or this client no longer has access");
+                "cannot verify the volume's state: it is being moved, the monitors are loading the volume catalog, "
+                + "or this client no longer has access");
         }
     }
 
@@ -130,8 +137,9 @@ internal sealed class OpenHandle
     {
         switch (status?.StatusCase)
         {
-            case null or HandleStatus.StatusOneofCase.Record:
-                Confirm(status?.Record, epoch, sentAt);
+            case null or HandleStatus.StatusOneofCase.Record or HandleStatus.StatusOneofCase.Moved:
+                Pace = status?.Pace;
+                Confirm(status?.Record ?? status?.Moved.Record, epoch, sentAt, status?.Moved?.Pool);
                 return true;
             case HandleStatus.StatusOneofCase.Invalid:
                 Invalidate(status.Invalid);
@@ -160,12 +168,13 @@ internal sealed class OpenHandle
         }
     }
 
-    private void Confirm(VolumeRecord? record, long epoch, long sentAt)
+    private void Confirm(VolumeRecord? record, long epoch, long sentAt, long? movedTo = null)
     {
         lock (_lock)
         {
             // Replies may arrive out of order. Each is self-consistent, so the newest record is valid in the newest epoch.
             Record = record is not null && record.Version >= Record.Version ? record : Record;
+            _targets = movedTo is { } pool && ReferenceEquals(Record, record) ? [new() { Pool = pool, Id = Record.Id }] : _targets;
             VerifiedEpoch = Math.Max(VerifiedEpoch, epoch);
             _onChanged?.Invoke();
             Volatile.Write(ref _confirmedAt, Math.Max(_confirmedAt, sentAt));

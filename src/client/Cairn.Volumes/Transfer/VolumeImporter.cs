@@ -26,6 +26,15 @@ internal sealed class VolumeImporter(VolumePool pool)
             job.Volume, extents.Select(static e => new DiffRecord(e.Offset, e.Data.Length, e.Data)), progress, cancellationToken),
         cancellationToken).NoContext();
 
+    public async Task<VolumeInfo> CopyAsync(string name, Volume source, IProgress<long>? progress, CancellationToken cancellationToken)
+    {
+        VolumeCommand create = CreateCommand(source.Size, source.Info.ObjectSize, newSnapshot: null, force: false);
+        return await RunAsync(
+            await pool.BeginJobAsync(name, create, cancellationToken).NoContext(),
+            job => new VolumeCopier(progress).CopyAsync(source, null, job.Volume, cancellationToken),
+            cancellationToken).NoContext();
+    }
+
     public async Task<DiffImportResult> ImportDiffAsync(
         string name, Stream input, bool force, IProgress<long>? progress, CancellationToken cancellationToken)
     {
@@ -55,7 +64,24 @@ internal sealed class VolumeImporter(VolumePool pool)
                 .ToDictionary(static n => n, static n => RbdDiff.MapName(n)));
     }
 
-    private static VolumeCommand CreateCommand(long size, int objectSize, string? newSnapshot, bool force) => new()
+    /// <summary>Undoes the import of a diff, if one is unfinished or its undoing is.</summary>
+    public async Task UndoInterruptedAsync(VolumeRecord volume, bool force, CancellationToken cancellationToken)
+    {
+        if (volume.Job is { } job
+            && (job.Kind == VolumeJobKind.ImportDiff || (job.Kind == VolumeJobKind.Restore && job.Snapshot == job.UndoSnapshot)))
+        {
+            try
+            {
+                await pool.Snapshots.RestoreAsync(VolumeInfo.From(pool.Context, volume), "", force, null, cancellationToken).NoContext();
+            }
+            catch (VolumeNotFoundException error) when (error.Reason == ErrorCode.SnapshotNotFound)
+            {
+                // The job was still running, and has completed in the meantime.
+            }
+        }
+    }
+
+    public static VolumeCommand CreateCommand(long size, int objectSize, string? newSnapshot, bool force) => new()
     {
         Force = force,
         Create = new VolumeCreate
@@ -82,7 +108,7 @@ internal sealed class VolumeImporter(VolumePool pool)
             cancellationToken);
 
     /// <summary>Compares data, because a range that has been restored counts as changed although it is identical.</summary>
-    private static async Task VerifyBaseAsync(
+    public static async Task VerifyBaseAsync(
         Volume current, VolumeInfo volume, string? from, ulong fromId, CancellationToken cancellationToken)
     {
         Volume? baseline = from is null ? null : current.AtSnapshot((long)fromId);
@@ -121,7 +147,8 @@ internal sealed class VolumeImporter(VolumePool pool)
     /// <summary>Whether the input is at fault, so that repeating the import would not help.</summary>
     private static bool IsBadInput(Exception error) => error is (IOException and not CairnException) or VolumeException
     {
-        Reason: ErrorCode.FileTruncated or ErrorCode.FileCorrupt or ErrorCode.InvalidArgument or ErrorCode.DiffMismatch,
+        Reason: ErrorCode.FileTruncated or ErrorCode.FileCorrupt or ErrorCode.InvalidArgument or ErrorCode.DiffMismatch
+            or ErrorCode.VolumeSplitBrain,
     };
 
     private async Task<RunningJob> BeginDiffAsync(string name, DiffHeader header, bool force, CancellationToken cancellationToken)
@@ -155,19 +182,7 @@ internal sealed class VolumeImporter(VolumePool pool)
                 ErrorCode.DiffMismatch,
                 $"the diff is based on snapshot '{header.From}', which volume {volume} does not have; import the earlier diffs first, "
                 + "starting with a full diff from 'cairn volume export-diff'");
-        if (found.Record.Job is { } job
-            && (job.Kind == VolumeJobKind.ImportDiff || (job.Kind == VolumeJobKind.Restore && job.Snapshot == job.UndoSnapshot)))
-        {
-            try
-            {
-                await pool.Snapshots.RestoreAsync(volume, "", force, progress: null, cancellationToken).NoContext();
-            }
-            catch (VolumeNotFoundException error) when (error.Reason == ErrorCode.SnapshotNotFound)
-            {
-                // The job was still running, and has completed in the meantime.
-            }
-        }
-
+        await UndoInterruptedAsync(found.Record, force, cancellationToken).NoContext();
         if (force && found is { Record.Job: null, Handles.Count: > 0 })
         {
             // The job would disconnect the volume's users before it could find out that the diff does not apply.
@@ -184,7 +199,7 @@ internal sealed class VolumeImporter(VolumePool pool)
     }
 
     /// <summary>Performs and completes a job, or undoes it if the input turns out to be bad.</summary>
-    private async Task<VolumeInfo> RunAsync(RunningJob job, Func<RunningJob, Task> work, CancellationToken cancellationToken)
+    public async Task<VolumeInfo> RunAsync(RunningJob job, Func<RunningJob, Task> work, CancellationToken cancellationToken)
     {
         bool isApplied = false;
         try

@@ -10,10 +10,16 @@ namespace Cairn.Volumes.Writing;
 /// A process's exclusive lock on a volume. The first write acquires the lock, and its owner tracks which objects exist. After
 /// a takeover by another process, the volume must be reopened before the lock can be acquired again.
 /// </summary>
-/// <param name="objects">The volume's namespace.</param>
+/// <remarks>
+/// A move suspends the lock. Its writes in flight are then abandoned, and are repeated once the lock has been acquired again, with a new
+/// object map, wherever the volume is by then.
+/// </remarks>
 /// <param name="retryPolicy">Retries during an outage in which the cluster cannot grant the lock.</param>
-internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolContext objects, RetryPolicy retryPolicy, VolumeMode mode)
+internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryPolicy retryPolicy, VolumeMode mode)
 {
+    private static readonly TimeSpan DrainInterval = TimeSpan.FromMilliseconds(5);
+
+    private readonly (long, string) _key = volume.Info.Identity;
     private readonly bool _isShared = mode.HasFlag(VolumeMode.Shared);
     private readonly SemaphoreSlim _acquireGate = new(1, 1);
     private readonly CancellationTokenSource _closing = new();
@@ -21,6 +27,13 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     private readonly CancellationTokenSource _lostSource = new();
     private volatile bool _isOwner;
     private volatile bool _wasOwner;
+    private volatile CancellationTokenSource _writesSource = new();
+    private volatile bool _isInterrupted;
+    private TaskCompletionSource? _resumed;
+    private int _writesInFlight;
+
+    /// <summary>The namespace in which the lock is being acquired, or was last.</summary>
+    private volatile PoolContext _location = volume.Objects;
 
     /// <summary>Whether a query has timed out, and so may have reported objects that do not exist.</summary>
     private volatile bool _hasTimedOut;
@@ -28,11 +41,16 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     /// <summary>Completes when another process has taken over the lock, or the handle has become invalid.</summary>
     public Task Lost => _lost.Task;
 
-    /// <summary>
-    /// Cancels unacknowledged writes when the lock is lost. If they were resent after this process reacquired the lock, they would
-    /// overwrite what the other process wrote in between.
-    /// </summary>
     public CancellationToken LostToken => _lostSource.Token;
+
+    /// <summary>
+    /// Cancels unacknowledged writes when the lock is interrupted or lost. If they were resent after this process reacquired the lock, they
+    /// would overwrite what another process wrote in between.
+    /// </summary>
+    public CancellationToken WritesToken => _writesSource.Token;
+
+    /// <summary>Completes when an interrupted lock has been acquired again or lost. It is canceled if the volume is closed.</summary>
+    public Task Resumed => Volatile.Read(ref _resumed)?.Task ?? Task.CompletedTask;
 
     /// <summary>Whether the latest attempt to acquire the lock was refused.</summary>
     public bool WasRefused { get; private set; }
@@ -44,19 +62,25 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     public PoolContext Writes { get; private set; } = null!;
 
     /// <summary>The objects that exist. This is only maintained for a volume that is not shared.</summary>
-    public ObjectBitmap Objects { get; } = new();
-
-    private (long, string) Key => (objects.PoolId, objects.Namespace);
+    public ObjectBitmap Objects { get; private set; } = new();
 
     /// <summary>Whether reads may rely on <see cref="Objects"/>. A suspended process may have missed a takeover.</summary>
-    private bool IsObjectMapCurrent => _isOwner && !_isShared && volume.Handle!.HasLease;
+    private bool IsObjectMapCurrent => _isOwner && !_isShared && volume.Handle!.HasLease && ReferenceEquals(_location, volume.Objects);
 
     /// <summary>Formats the lock owners for a message.</summary>
     public static string FormatOwners(IEnumerable<NamespaceLockOwner> owners) =>
         string.Join(", ", owners.Select(static o => $"{o.Entity} on {o.Host} since {o.Since.ToLocalTime():yyyy-MM-ddTHH:mm:sszzz}"));
 
     /// <summary>Whether the object is known not to exist.</summary>
-    public bool IsObjectAbsent(long number) => _isOwner && !Objects.MayExist(number) && IsObjectMapCurrent;
+    public bool IsObjectAbsent(long number) =>
+        _isOwner && Objects is var map && !map.MayExist(number) && IsObjectMapCurrent && ReferenceEquals(map, Objects);
+
+    /// <summary>Until the result is disposed, the object map and the context for writes are not replaced.</summary>
+    public WriteScope BeginWrite()
+    {
+        Interlocked.Increment(ref _writesInFlight);
+        return new WriteScope(this);
+    }
 
     /// <summary>Records that an object now exists. Call <see cref="EnsureAcquiredAsync"/> first.</summary>
     public void MarkObjectExists(long number)
@@ -130,7 +154,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     }
 
     /// <summary>Ensures that the lock is owned and that the existence of these objects is known. Call it before writing to them.</summary>
-    /// <exception cref="VolumeException">The lock was lost.</exception>
+    /// <exception cref="VolumeException">The lock was lost, or is interrupted.</exception>
     public ValueTask EnsureAcquiredAsync(long first, long last) => _isOwner && (_isShared || IsRangeLoaded(first, last))
         ? ValueTask.CompletedTask
         : new ValueTask(AcquireAsync(first, last, getRefusalReason: null));
@@ -141,9 +165,46 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     /// the lock is already owned. The state that it last saw is still current when the lock is acquired.
     /// </param>
     /// <exception cref="VolumeException">The lock was lost, or the takeover was refused.</exception>
-    public Task AcquireAsync(Func<NamespaceLock, string?>? getRefusalReason) => !_isOwner ? AcquireAsync(0, 0, getRefusalReason)
-        : getRefusalReason?.Invoke(objects.GetLock()) is { } reason ? Task.FromException(new VolumeLockException(reason))
-        : Task.CompletedTask;
+    public async Task AcquireAsync(Func<NamespaceLock, string?>? getRefusalReason)
+    {
+        for (; ; await Resumed.NoContext())
+        {
+            try
+            {
+                bool isSettled = _isOwner && _location.GetLock() is var state && FindOwnEntry(state)?.Epoch == AcquiredEpoch
+                    && (getRefusalReason?.Invoke(state) is { } reason ? throw new VolumeLockException(reason) : true);
+                await (isSettled ? Task.CompletedTask : AcquireAsync(0, 0, getRefusalReason)).NoContext();
+                return;
+            }
+            catch (LockInterruptedException)
+            {
+                // The volume is being moved.
+            }
+        }
+    }
+
+    /// <summary>Stops all writes, because the OSDs reject them. Unless the lock is clearly lost, it is acquired again.</summary>
+    public void Interrupt()
+    {
+        NamespaceLock state = _location.GetLock();
+        NamespaceLockOwner? own = FindOwnEntry(state);
+
+        // A volume that has been moved leaves no state behind.
+        if (mode.HasFlag(VolumeMode.Job)
+            || (own is null ? state.Owners.Count + state.TakenOverEndpoints.Count > 0 : !IsSuspended(own) && own.Epoch != AcquiredEpoch
+                && !_isInterrupted))
+        {
+            MarkLost();
+            return;
+        }
+
+        TaskCompletionSource resumed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        if (!Lost.IsCompleted && Interlocked.CompareExchange(ref _resumed, resumed, null) is null)
+        {
+            (_isInterrupted, _isOwner) = (true, false);
+            _ = ResumeAsync(resumed);
+        }
+    }
 
     /// <summary>Records that this process can no longer write.</summary>
     public void MarkLost()
@@ -152,6 +213,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
         Unregister();
         _lost.TrySetResult();
         _lostSource.Cancel();
+        _writesSource.Cancel();
     }
 
     /// <summary>Returns the error for a write after the lock was lost. It distinguishes a takeover from a change to the volume.</summary>
@@ -182,8 +244,11 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
         _isOwner = false;
 
         // The monitors may have granted the lock although the acquisition failed. After a loss, another user in this process may own it.
-        bool isHeld = FindOwnEntry() is not null && mode.HasFlag(VolumeMode.Write)
-            && ReferenceEquals(catalog.LockOwners.GetOrAdd(Key, this), this);
+        // After a move, the copy's lock is that of the volume.
+        PoolContext objects = volume.Objects;
+        bool isHeld = FindOwnEntry(objects.GetLock()) is { } own && mode.HasFlag(VolumeMode.Write)
+            && !(mode.HasFlag(VolumeMode.Job) && _wasOwner && own.Epoch != AcquiredEpoch)
+            && ReferenceEquals(catalog.LockOwners.GetOrAdd(_key, this), this);
         string leftEndpoint = mayReconnect ? "" : volume.Handle!.Endpoint;
         try
         {
@@ -210,6 +275,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
             ? Task.FromResult(new BitArray([.. Enumerable.Range(0, count).Select(i => Objects.MayExist(first + i))]))
             : view.Objects.FindObjectsAsync(ObjectNames.GetRange(first, count));
 
+    private static bool IsSuspended(NamespaceLockOwner? owner) => owner?.Epoch == NamespaceWriter.Suspended.Value;
+
     private bool IsRangeLoaded(long first, long last)
     {
         for (int chunk = ObjectBitmap.GetChunkIndex(first); chunk <= ObjectBitmap.GetChunkIndex(last); chunk++)
@@ -225,7 +292,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
 
     private async Task AcquireAsync(long first, long last, Func<NamespaceLock, string?>? getRefusalReason)
     {
-        await _acquireGate.WaitAsync().NoContext();
+        // The gate may be held until the caller has given up.
+        await (_isInterrupted && !Lost.IsCompleted ? throw new LockInterruptedException() : _acquireGate.WaitAsync()).NoContext();
         try
         {
             _closing.Token.ThrowIfCancellationRequested();
@@ -234,7 +302,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
                 throw await GetLossErrorAsync().NoContext();
             }
 
-            if (_wasOwner && getRefusalReason?.Invoke(objects.GetLock()) is { } reason)
+            if (_wasOwner && getRefusalReason is not null && getRefusalReason((await GetStateAsync().NoContext()).State) is { } reason)
             {
                 throw new VolumeLockException(reason);
             }
@@ -254,17 +322,71 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
         }
     }
 
+    private async Task ResumeAsync(TaskCompletionSource resumed)
+    {
+        try
+        {
+            _writesSource.Cancel();
+            await (volume.CloneLayer?.StopFlatteningAsync() ?? Task.CompletedTask).NoContext();
+            while (Interlocked.CompareExchange(ref _writesInFlight, 0, 0) > 0)
+            {
+                await Task.Delay(DrainInterval, catalog.Time, _closing.Token).NoContext();
+            }
+
+            await _acquireGate.WaitAsync().NoContext();
+            try
+            {
+                (Objects, _writesSource) = (new ObjectBitmap(), CancellationTokenSource.CreateLinkedTokenSource(LostToken));
+                long before = AcquiredEpoch;
+
+                // The entry may be suspended, or be that of an attempt whose reply was lost.
+                await TakeOverAsync(0, state => !Lost.IsCompleted && FindOwnEntry(state)?.Epoch >= before ? null : "lost").NoContext();
+            }
+            finally
+            {
+                _acquireGate.Release();
+            }
+        }
+        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
+        {
+            resumed.SetCanceled();
+            return;
+        }
+        catch (Exception)
+        {
+            MarkLost(); // The waiting writes report why.
+        }
+
+        resumed.SetResult();
+    }
+
+    /// <summary>Returns the lock's state where the volume is now. A namespace without owners may be one that it has just left.</summary>
+    private async Task<(PoolContext Objects, NamespaceLock State)> GetStateAsync()
+    {
+        while (true)
+        {
+            PoolContext objects = volume.Objects;
+            NamespaceLock state = objects.GetLock();
+            await (state.Owners.Count > 0 ? Task.CompletedTask : retryPolicy.RunAsync(() => volume.RefreshAsync())).NoContext();
+            if (ReferenceEquals(objects, volume.Objects))
+            {
+                return (objects, state);
+            }
+        }
+    }
+
     /// <summary>Makes this process a writer. Afterward, no write from a previous owner can be applied, wherever it may be queued.</summary>
     private async Task TakeOverAsync(long first, Func<NamespaceLock, string?>? getRefusalReason)
     {
         // This process may have just fenced its own earlier handle, which notices that asynchronously.
-        if (catalog.LockOwners.GetValueOrDefault(Key) is ExclusiveLock { _wasOwner: true, _closing.IsCancellationRequested: false } earlier
-            && FindOwnEntry()?.Epoch != earlier.AcquiredEpoch)
+        if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock { _wasOwner: true, _closing.IsCancellationRequested: false } earlier
+            && earlier != this && !earlier._isInterrupted && FindOwnEntry(volume.Objects.GetLock()) is var own && !IsSuspended(own)
+            && own?.Epoch != earlier.AcquiredEpoch)
         {
             earlier.MarkLost();
         }
 
-        if (!ReferenceEquals(catalog.LockOwners.GetOrAdd(Key, this), this))
+        if (!ReferenceEquals(catalog.LockOwners.GetOrAdd(_key, this), this))
         {
             WasRefused = true;
             throw new VolumeException(
@@ -291,9 +413,10 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
             throw;
         }
 
-        Writes = objects.AsOfEpoch(AcquiredEpoch);
+        Writes = _location.AsOfEpoch(AcquiredEpoch);
         volume.OnLockAcquired();
-        _isOwner = _wasOwner = true;
+        Volatile.Write(ref _resumed, null);
+        (_isInterrupted, _wasOwner, _isOwner) = (false, true, true);
         WasRefused = false;
         _ = WatchForTakeoverAsync();
     }
@@ -303,7 +426,9 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
         (CairnClient client, OpenHandle handle) = (catalog.Client, volume.Handle!);
         for (bool isRefreshed = false; ;)
         {
-            NamespaceLock state = objects.GetLock();
+            PoolContext objects = volume.Objects;
+            (objects, NamespaceLock state) = getRefusalReason is null ? (objects, objects.GetLock()) : await GetStateAsync().NoContext();
+            _location = objects;
             if (getRefusalReason?.Invoke(state) is { } reason)
             {
                 // The owner may have released the lock a moment ago.
@@ -336,7 +461,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
                 throw result.Code switch
                 {
                     ErrorCode.VolumeInUse or ErrorCode.VolumeInTrash => new VolumeLockException(result.Message, code: result.Code),
-                    ErrorCode.LimitExceeded or ErrorCode.UpgradeRequired => new VolumeException(ErrorCode.Unavailable, result.Message),
+                    ErrorCode.LimitExceeded or ErrorCode.UpgradeRequired or ErrorCode.VolumeMoved =>
+                        new VolumeException(ErrorCode.Unavailable, result.Message),
                     _ => VolumeException.Create(result.Code, result.Message),
                 };
             }
@@ -375,14 +501,16 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
     {
         try
         {
-            NamespaceLock state = objects.GetLock();
-            while (FindOwnEntry(state)?.Epoch == AcquiredEpoch && !Lost.IsCompleted)
+            (PoolContext objects, long acquired, CancellationToken writes) = (_location, AcquiredEpoch, WritesToken);
+            for (NamespaceLock state; FindOwnEntry(state = objects.GetLock())?.Epoch == acquired && !Lost.IsCompleted;)
             {
                 await catalog.Client.WaitForEpochAsync(state.Epoch + 1, _closing.Token).NoContext();
-                state = objects.GetLock();
             }
 
-            MarkLost();
+            if (!writes.IsCancellationRequested)
+            {
+                Interrupt();
+            }
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
         {
@@ -390,8 +518,15 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, PoolCo
         }
     }
 
-    private NamespaceLockOwner? FindOwnEntry(NamespaceLock? state = null) =>
-        (state ?? objects.GetLock()).Owners.FirstOrDefault(o => o.ClientId == catalog.Client.Id);
+    private NamespaceLockOwner? FindOwnEntry(NamespaceLock state) => state.Owners.FirstOrDefault(o => o.ClientId == catalog.Client.Id);
 
-    private void Unregister() => catalog.LockOwners.TryRemove(new KeyValuePair<(long, string), object>(Key, this));
+    private void Unregister() => catalog.LockOwners.TryRemove(new KeyValuePair<(long, string), object>(_key, this));
+
+    public readonly struct WriteScope(ExclusiveLock owner) : IDisposable
+    {
+        public void Dispose() => Interlocked.Decrement(ref owner._writesInFlight);
+    }
 }
+
+/// <summary>A write was abandoned, and must be repeated after <see cref="ExclusiveLock.Resumed"/>. It never leaves the library.</summary>
+internal sealed class LockInterruptedException() : VolumeException(ErrorCode.VolumeBusy, "the volume is being moved");

@@ -331,6 +331,12 @@ public enum ErrorCode
     /// <summary>The monitors are still loading the volume catalog from the pool.</summary>
     VolumeCatalogLoading = 920,
 
+    /// <summary>The volume has been moved to another pool, where it has a new ID.</summary>
+    VolumeMoved = 921,
+
+    /// <summary>The two copies of a mirrored volume have diverged, or both are primary.</summary>
+    VolumeSplitBrain = 922,
+
     /// <summary>The directory or device contains no OSD or monitor store.</summary>
     StoreNotFound = 1000,
 

@@ -123,7 +123,7 @@ internal static class GrantParser
     {
         VolumeAccess access = (words.Length > 1 ? words[1] : "") switch
         {
-            "volumes-read-only" => VolumeAccess.Read,
+            "volumes-read-only" or "volumes-backup" => VolumeAccess.Read,
             "volumes" => VolumeAccess.Use,
             "volumes-admin" => VolumeAccess.Manage,
             _ => VolumeAccess.None,
@@ -132,7 +132,7 @@ internal static class GrantParser
         if (access == VolumeAccess.None || pool is null || words.Length != (volume is null ? 3 : id is null ? 4 : 5)
             || (id is not null && !VolumeNames.IsValidId(id)))
         {
-            error = "expected 'profile volumes pool=NAME [volume=NAME]' (the profile can also be volumes-read-only or volumes-admin) "
+            error = "expected 'profile volumes pool=NAME [volume=NAME]' (or volumes-read-only, volumes-backup or volumes-admin) "
                 + "or one of the profiles viewer, operator, pool-owner, osd-host, gateway, volume-host and volume-host-issuer, "
                 + $"found '{string.Join(' ', words!)}'";
             return null;
@@ -140,7 +140,10 @@ internal static class GrantParser
 
         // The monitors add the ID when they store the capability. Without it, the grant covers no volume.
         string? ns = volume is null ? null : VolumeNamespace.GetName(id ?? "unresolved");
-        return new Grant(access == VolumeAccess.Read ? Access.Read : Access.Read | Access.Write, pool, ns) { VolumeAccess = access };
+        return new Grant(access == VolumeAccess.Read ? Access.Read : Access.Read | Access.Write, pool, ns)
+        {
+            VolumeAccess = access, Role = words[1] == "volumes-backup" ? Role.VolumeBackup : Role.None,
+        };
     }
 
     private static Grant? ApplyRestriction(Grant grant, string key, string value) => key switch

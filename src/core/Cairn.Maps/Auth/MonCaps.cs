@@ -44,11 +44,12 @@ public sealed record MonCaps(Access Access)
     }
 
     /// <param name="id">The volume ID, or null to ask about all volumes of the pool.</param>
-    public VolumeAccess GetVolumeAccess(string pool, string? id) => VolumeGrants
-        .Where(g => g.Pool == pool && (g.Namespace is null || (id is not null && g.Namespace == VolumeNamespace.GetName(id))))
+    public VolumeAccess GetVolumeAccess(string pool, string? id) => GetVolumeGrants(pool, id)
         .Select(static g => g.VolumeAccess)
         .Append(Allows(Access.Read | Access.Write) ? VolumeAccess.Manage : Allows(Access.Read) ? VolumeAccess.Read : VolumeAccess.None)
         .Max();
+
+    public bool CanBackUp(string pool, string id) => GetVolumeGrants(pool, id).Any(static g => g.Role == Role.VolumeBackup);
 
     public bool HasVolumeGrant(string pool) => VolumeGrants.Any(g => g.Pool == pool);
 
@@ -73,6 +74,9 @@ public sealed record MonCaps(Access Access)
         caps == ClientCaps.VolumeHost && Covers(Role.VolumeHostIssuer, client, allowWildcard: true);
 
     public bool Allows(Access required) => (Access & required) == required;
+
+    private IEnumerable<Grant> GetVolumeGrants(string pool, string? id) => VolumeGrants
+        .Where(g => g.Pool == pool && (g.Namespace is null || (id is not null && g.Namespace == VolumeNamespace.GetName(id))));
 
     private bool Covers(Role role, string user, bool allowWildcard) => UserGrants.Any(g => g.Role == role
         && (g.User == user || (allowWildcard && g.User!.EndsWith('*') && user.StartsWith(g.User[..^1], StringComparison.Ordinal))));

@@ -28,4 +28,7 @@ public enum Role
 
     /// <summary>Adds volume hosts and gets their certificates (<c>profile volume-host-issuer user=NAME</c>).</summary>
     VolumeHostIssuer = 64,
+
+    /// <summary>Reads the volumes of a pool, and manages the snapshots of backups (<c>profile volumes-backup pool=NAME</c>).</summary>
+    VolumeBackup = 128,
 }

@@ -11,6 +11,9 @@ namespace Cairn.Maps.Namespaces;
 /// </param>
 public sealed record NamespaceWriter(string Entity, ulong Incarnation, string Host, long SinceUnixMs, Epoch Since)
 {
+    /// <summary>The <see cref="Since"/> of a writer that keeps the lock, but must acquire it again before it can write.</summary>
+    public static Epoch Suspended { get; } = new(uint.MaxValue);
+
     /// <summary>
     /// For a server, the endpoint at which its clients reconnect after losing it. The next process at that endpoint continues to serve
     /// them. Empty if the writer is not a server.

@@ -16,6 +16,9 @@ public static class VolumeDirectory
     /// <summary>The prefix of the snapshot that undoes a restore.</summary>
     public const string BeforeRestorePrefix = "before-restore-";
 
+    /// <summary>Later than the year 8000, and earlier than the end of <see cref="DateTimeOffset"/>.</summary>
+    public const long MaxTimeMs = 200_000_000_000_000;
+
     private const string ParentFeature = "parent";
     private const string RestoreFeature = "restore";
     private const string ImportFeature = "import";
@@ -123,10 +126,12 @@ public static class VolumeDirectory
 
     private static string? Validate(long pool, string id, VolumeRecord record)
     {
-        const long MaxTimeMs = 200_000_000_000_000; // Later than the year 8000, and earlier than the end of DateTimeOffset.
         const ulong MaxCounter = 1UL << 60;
         IEnumerable<SizeHistoryEntry> sizes = record.SizeHistory.Append(SizeHistory.GetAtSnapshot(record, 0));
-        long[] times = [record.CreatedUnixMs, record.Job?.StartedUnixMs ?? 0, record.Trash?.RemovedUnixMs ?? 0];
+        long[] times =
+        [
+            record.CreatedUnixMs, record.Job?.StartedUnixMs ?? 0, record.Trash?.RemovedUnixMs ?? 0, record.Mirror?.SynchronizedUnixMs ?? 0,
+        ];
         return record.Id != id ? "it has the ID of another volume"
             : VolumeNames.Validate(record.Name) is not null ? "the name is invalid"
             : VolumeNames.ValidateObjectSize(record.ObjectSize) is { } error ? error

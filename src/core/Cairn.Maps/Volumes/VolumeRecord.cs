@@ -13,6 +13,9 @@ public sealed partial class VolumeRecord
     /// <summary>Whether the volume has been removed, but its snapshots have not.</summary>
     public bool IsKeptForSnapshots => Trash is { HasRetentionAfterSnapshotsMs: true };
 
+    /// <summary>Whether the volume is a copy of a mirrored volume that is not the primary one.</summary>
+    public bool IsSecondary => Mirror is { Role: not VolumeMirrorRole.Primary };
+
     /// <summary>Returns why a handle on the current content is invalid, or null if it is valid.</summary>
     public string? GetInvalidationReason(ulong openedVersion, string entity, string host) =>
         Trash is not null ? $"volume '{Name}' has been removed"

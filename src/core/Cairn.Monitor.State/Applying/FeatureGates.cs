@@ -90,6 +90,9 @@ public static class FeatureGates
     /// <summary>Once all OSDs support this level, the map says so, and an OSD of an older release can no longer come up.</summary>
     public const uint ObjectLeases = FeatureLevel.ObjectLeases;
 
+    /// <summary>Volumes can be moved and mirrored, and there is a profile for backups. OSDs do not need to support this level.</summary>
+    public const uint VolumeMoves = FeatureLevel.VolumeMoves;
+
     /// <summary>The highest feature level that this release can apply.</summary>
     public const uint Latest = FeatureLevel.Latest;
 
@@ -108,6 +111,7 @@ public static class FeatureGates
         HostGrants => "adding hosts",
         Encryption => "encrypted OSDs, secrets, changing the connection mode",
         ObjectLeases => "object locks, watches, binary omap keys",
+        VolumeMoves => "moving and mirroring volumes, backup policies",
         _ => $"the features of level {level}",
     };
 

@@ -17,7 +17,8 @@ internal static class NamespaceLockHandler
 
     public static ChangeResult Acquire(Draft draft, NamespaceAcquire command)
     {
-        if (NamespaceValidator.Validate(draft, command.Pool, command.Namespace) is { } refusal)
+        var id = new NamespaceId(command.Pool, command.Namespace);
+        if ((Volumes.VolumeLockHandler.CheckMove(draft, id) ?? NamespaceValidator.Validate(draft, id.Pool, id.Name)) is { } refusal)
         {
             return refusal;
         }
@@ -28,7 +29,6 @@ internal static class NamespaceLockHandler
             return ChangeResult.Invalid("the lock owner must have a valid entity name and a nonzero incarnation number");
         }
 
-        var id = new NamespaceId(command.Pool, command.Namespace);
         if (NamespaceValidator.CheckConcurrentChange(draft, id, command.SeenEpoch) is { } changed)
         {
             return changed;

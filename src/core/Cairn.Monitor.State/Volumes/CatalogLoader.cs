@@ -178,6 +178,8 @@ public static class CatalogLoader
         {
             (record.Version, record.ValidFrom) = (Math.Min(record.Version, MaxLoadedVersion), Math.Min(record.ValidFrom, MaxLoadedVersion));
             record.Fences.Clear();
+            record.Former.Clear();
+            record.Job?.MoveSource = null;
         }
 
         NamespaceState state = editor.GetLock(volume);

@@ -100,11 +100,41 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         }
 
         Require(needed, target.Pool, volume?.Record.Id, action);
+        VolumeRefusedException.ThrowIf(
+            Catalog.Moves.ContainsKey(new(target.Pool, target.Id)) ? $"volume '{name}' has been moved to another pool" : null,
+            ErrorCode.VolumeMoved);
         string problem = target.Id.Length > 0 ? "no longer exists" : "does not exist";
+        string moved = FindByFormerPath($"{GetPoolName(target.Pool)}/{name}") is { Record.Trash: null } now
+            && Allows(VolumeAccess.Read, now.Pool, now.Record.Id) ? $"; it has been moved to '{GetPath(now)}'" : "";
         return volume is { Record.Trash: null } || (orIfKept && volume is { Record.IsKeptForSnapshots: true })
             ? volume
-            : throw new VolumeRefusedException(ErrorCode.VolumeNotFound, $"volume '{name}' {problem} in pool '{GetPoolName(target.Pool)}'");
+            : throw new VolumeRefusedException(
+                ErrorCode.VolumeNotFound, $"volume '{name}' {problem} in pool '{GetPoolName(target.Pool)}'{moved}");
     }
+
+    public CatalogVolume? FindByFormerPath(string path) =>
+        Catalog.FormerPaths.TryGetValue(path, out var keys) ? Catalog.Find(keys.Max) : null;
+
+    /// <summary>Returns the target of the volume that a target has become through moves, or the same target.</summary>
+    /// <param name="formerPath">See <see cref="VolumeDescribe.FormerPath"/>.</param>
+    public VolumeTarget Follow(VolumeTarget target, string formerPath)
+    {
+        VolumeKey key = Catalog.Follow(new(target.Pool, target.Id));
+        bool isNameUsed = Catalog.Pools.GetValueOrDefault(target.Pool)?.Names.ContainsKey(target.Name) == true;
+        key = !isNameUsed && FindByFormerPath(formerPath) is { } moved ? moved.Key : key;
+
+        // A device whose volume is not found is detached, so every pool that the volume may have moved to must be known.
+        foreach (Pool pending in key.Id != "" && Catalog.Find(key) is not { Record.Trash: null } ? Catalog.GetPendingPools(Map) : [])
+        {
+            GetPool(pending.Id);
+        }
+
+        return new VolumeTarget(target) { Pool = key.Pool, Id = key.Id };
+    }
+
+    /// <summary>Whether the profile volumes-backup allows the caller to create and remove a snapshot with this name.</summary>
+    public bool IsBackupSnapshot(VolumeTarget target, string name) => _caps.CanBackUp(GetPoolName(target.Pool), target.Id)
+        && name.Split('-') is ["cairn", "backup" or "mirror", _, ..];
 
     /// <param name="label">The snapshot's name, or its ID in decimal.</param>
     public ulong FindSnapshot(CatalogVolume volume, string label)
@@ -112,7 +142,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         ulong id = ulong.TryParse(label, NumberStyles.None, CultureInfo.InvariantCulture, out ulong number)
             ? number
             : volume.Snapshots.Values.FirstOrDefault(s => label.Length > 0 && s.Name == label)?.Snapshot ?? 0;
-        return GetSnapshots(volume).Contains(id) && !volume.GetSnapshot(id).Temporary
+        return GetSnapshots(volume).Contains(id) && volume.GetSnapshot(id) is { Temporary: false, CopyOf: 0 }
             ? id
             : throw new VolumeRefusedException(ErrorCode.SnapshotNotFound, $"volume '{GetPath(volume)}' has no snapshot '{label}'");
     }
@@ -181,6 +211,11 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
         VolumeRefusedException.ThrowIf(
             damage.Length > 0 ? $"volume '{GetPath(volume)}' is damaged: {damage}" : null, ErrorCode.VolumeDamaged);
+        if (isWrite)
+        {
+            RequirePrimary(volume);
+        }
+
         if (snapshot == 0 && FindPublication(volume) is not null)
         {
             return;
@@ -193,6 +228,12 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
             RequireObjectAccess(ancestor, Access.Read);
         }
     }
+
+    public void RequirePrimary(CatalogVolume volume) => VolumeRefusedException.ThrowIf(
+        volume.Record.IsSecondary
+            ? $"volume '{GetPath(volume)}' is read-only, because it is a mirror's secondary copy; see 'cairn volume promote --help'"
+            : null,
+        ErrorCode.VolumeReadOnly);
 
     /// <summary>Requires the OSD capabilities, without which the volume's I/O would wait indefinitely.</summary>
     public void RequireObjectAccess(CatalogVolume volume, Access needed)
@@ -212,6 +253,13 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         (VolumeJob job, string path) = (volume.Record.Job ?? new VolumeJob { Kind = VolumeJobKind.Shrink }, GetPath(volume));
         (string what, string advice) = job.Kind switch
         {
+            VolumeJobKind.Import when job.MoveSource is { } source => (
+                "move",
+                (Catalog.Find(new(source.Pool, source.Id)) is { Record.Trash: null } original
+                    ? $"repeat 'cairn volume move {GetPath(original)} {GetPoolName(volume.Pool)}/{source.Name}', or "
+                    : "") + $"remove the partial copy with 'cairn volume rm {path}'"),
+            VolumeJobKind.Import or VolumeJobKind.ImportDiff when volume.Record.IsSecondary =>
+                ("synchronization", "the next one repeats it; run 'cairn backup status' on the other cluster"),
             VolumeJobKind.Import => ("import", $"repeat the import, or run 'cairn volume rm {path}'"),
             VolumeJobKind.ImportDiff =>
                 ("diff import", $"repeat the import, or run 'cairn volume restore {GetPath(volume, job.UndoSnapshot)}'"),

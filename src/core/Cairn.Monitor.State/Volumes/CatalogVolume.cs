@@ -20,6 +20,9 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
     /// <summary>The handles that count as open.</summary>
     public IEnumerable<VolumeHandle> LiveHandles => Handles.Where(static h => !h.Lapsed);
 
+    /// <summary>The restrictions of a move that is in progress, or null.</summary>
+    public VolumeMovePace? Pace => LiveHandles.FirstOrDefault(static h => h.Pace is not null)?.Pace;
+
     /// <summary>The encoded size of the volume's record and of its snapshot records.</summary>
     public long Bytes => Record.CalculateSize() + SnapshotBytes;
 

@@ -40,20 +40,20 @@ public sealed record PoolCatalog
     /// <summary>The IDs of the volumes that have an unfinished job or a corrupt record, and are not in the trash.</summary>
     public ImmutableSortedSet<string> Unsettled { get; private init; } = ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
 
-    /// <summary>The IDs of the volumes that the latest versions changed, oldest first. It is not included in Raft snapshots.</summary>
-    private ImmutableList<string> Journal { get; init; } = [];
+    /// <summary>The latest changes, oldest first: each volume's ID with the version before. It is not included in Raft snapshots.</summary>
+    private ImmutableList<(ulong Before, string Id)> Journal { get; init; } = [];
 
     /// <summary>Returns the entries to write to a volume directory that matches an earlier state. A null value is a removal.</summary>
     /// <returns>Null if the journal does not reach back that far.</returns>
     public IReadOnlyDictionary<string, byte[]?>? GetDirectoryChanges(PoolCatalog saved)
     {
-        ulong count = Version - saved.Version;
-        if (count > (ulong)Journal.Count)
+        if (saved.Version > Version || saved.Version < (Journal.IsEmpty ? Version : Journal[0].Before))
         {
             return null;
         }
 
-        string[] ids = [.. Journal.GetRange(Journal.Count - (int)count, (int)count).Distinct()];
+        int first = Journal.FindLastIndex(change => change.Before < saved.Version) + 1;
+        string[] ids = [.. Journal.GetRange(first, Journal.Count - first).Select(static change => change.Id).Distinct()];
         return Compare(saved.Encode(ids), Encode(ids));
     }
 
@@ -78,7 +78,7 @@ public sealed record PoolCatalog
         {
             Version = Version + 1,
             Bytes = Bytes + (volume?.Bytes ?? 0) - (old?.Bytes ?? 0),
-            Journal = (Journal.Count < MaxJournalEntries ? Journal : Journal.RemoveAt(0)).Add(id),
+            Journal = (Journal.Count < MaxJournalEntries ? Journal : Journal.RemoveAt(0)).Add((Version, id)),
             Names = after is { Trash: null } ? names.Add(after.Name, id) : names,
             Trash = after?.Trash is { } added ? trash.Add((added.PurgeAtMs, id)) : trash,
             Unsettled = after is { Trash: null } and ({ Job: not null } or { Damage.Length: > 0 })

@@ -31,6 +31,14 @@ public sealed record VolumeCatalog
     public ImmutableSortedDictionary<string, ImmutableSortedSet<VolumeKey>> Exports { get; private init; } =
         ImmutableSortedDictionary.Create<string, ImmutableSortedSet<VolumeKey>>(StringComparer.Ordinal);
 
+    /// <summary>What each moved volume has become: one volume, unless a recovery has brought back an old record.</summary>
+    public ImmutableSortedDictionary<VolumeKey, ImmutableSortedSet<VolumeKey>> Moves { get; private init; } =
+        ImmutableSortedDictionary<VolumeKey, ImmutableSortedSet<VolumeKey>>.Empty;
+
+    /// <summary>The volume that had each POOL/NAME before it was moved.</summary>
+    public ImmutableSortedDictionary<string, ImmutableSortedSet<VolumeKey>> FormerPaths { get; private init; } =
+        ImmutableSortedDictionary.Create<string, ImmutableSortedSet<VolumeKey>>(StringComparer.Ordinal);
+
     /// <summary>The number of open handles of each entity that has any.</summary>
     public ImmutableSortedDictionary<string, int> HandleCounts { get; private init; } =
         ImmutableSortedDictionary.Create<string, int>(StringComparer.Ordinal);
@@ -40,6 +48,9 @@ public sealed record VolumeCatalog
         ImmutableSortedDictionary.Create<string, int>(StringComparer.Ordinal);
 
     public CatalogVolume? Find(VolumeKey key) => Pools.GetValueOrDefault(key.Pool)?.Volumes.GetValueOrDefault(key.Id);
+
+    /// <summary>Returns the present key of a volume, which is the same one unless the volume has been moved.</summary>
+    public VolumeKey Follow(VolumeKey key) => Moves.GetValueOrDefault(key)?.MaxBy(k => Find(k)!.Record.Former.Count) ?? key;
 
     public ImmutableSortedSet<VolumeKey> GetChildren(VolumeKey volume, ulong snapshot) =>
         Children.GetValueOrDefault((volume, snapshot), []);
@@ -132,7 +143,7 @@ public sealed record VolumeCatalog
         VolumeHandle[] removed = [.. Except(old, now)];
         HashSet<VolumeSession> sessions = [.. removed.Select(VolumeSession.Of)];
         HashSet<string> exports = [.. removed.Select(static h => h.ExportName).Where(static name => name.Length > 0)];
-        VolumeCatalog next = IndexParent(before, isAdded: false).IndexParent(after, isAdded: true);
+        VolumeCatalog next = IndexRecord(before, isAdded: false).IndexRecord(after, isAdded: true);
         next = removed.Aggregate(next, (catalog, h) => catalog.CountHandle(h, isAdded: false).IndexHandle(key, h, isAdded: false));
         next = Except(now, old).Aggregate(next, (catalog, h) => catalog.CountHandle(h, isAdded: true).IndexHandle(key, h, isAdded: true));
         foreach (VolumeHandle handle in removed.Length > 0 ? now : [])
@@ -143,6 +154,14 @@ public sealed record VolumeCatalog
 
         return next;
     }
+
+    private VolumeCatalog IndexRecord(CatalogVolume? volume, bool isAdded) => (volume?.Record.Former ?? []).Aggregate(
+        IndexParent(volume, isAdded),
+        (catalog, former) => catalog with
+        {
+            Moves = UpdateIndex(catalog.Moves, new VolumeKey(former.Pool, former.Id), volume!.Key, isAdded),
+            FormerPaths = former.Path == "" ? catalog.FormerPaths : UpdateIndex(catalog.FormerPaths, former.Path, volume.Key, isAdded),
+        });
 
     private VolumeCatalog IndexParent(CatalogVolume? volume, bool isAdded) => volume?.Record.Parent is { } parent
         ? this with { Children = UpdateIndex(Children, (new VolumeKey(parent.Pool, parent.Id), parent.Snapshot), volume.Key, isAdded) }

@@ -54,6 +54,10 @@ public static class VolumeCommandFormatter
             Action.Remove => $"rm {path}{(command.Remove.HasRetentionMs ? $" --retention {command.Remove.RetentionMs / 1000}s" : "")}",
             Action.Undelete => $"trash restore {path} {command.Undelete.NewName}".TrimEnd(),
             Action.Purge => $"trash purge {path}",
+            Action.MoveBegin when paths.Length > 1 => $"move {paths[1]} {path}",
+            Action.MoveCommit when paths.Length > 1 => $"move {paths[1]} {view.GetPoolName(command.Volumes[0].Pool)} (completed)",
+            Action.SetMirror when view.Catalog.Find(new(command.Volumes[0].Pool, command.Volumes[0].Id))?.Record.Mirror?.Role
+                != command.SetMirror.Mirror?.Role => $"mirror {path} {command.SetMirror.Mirror?.Role}".TrimEnd(),
             Action.BreakLock => $"break-lock {path}{(command.BreakLock.Host.Length > 0 ? " --host " + command.BreakLock.Host : "")}",
             Action.BeginJob =>
                 $"{FormatJob(command.BeginJob.Kind)} {path}{at}{(command.BeginJob.Size > 0 ? $" {command.BeginJob.Size}" : "")}",

@@ -39,7 +39,8 @@ internal static class VolumeCommandHandler
         {
             VolumeRefusedException.ThrowIf(Validate(command));
             string id = Convert.ToHexStringLower(envelope.Id.Span); // It is random, and the same for each retry.
-            bool isKnown = command.ActionCase < Action.Provision || draft.FeatureLevel >= FeatureGates.Publications;
+            bool isKnown = command.ActionCase < Action.Provision
+                || draft.FeatureLevel >= (command.ActionCase < Action.MovePace ? FeatureGates.Publications : FeatureGates.VolumeMoves);
             string message = (isKnown ? command.ActionCase : Action.None) switch
             {
                 Action.Create => Create(editor, command, command.Create, id),
@@ -61,6 +62,11 @@ internal static class VolumeCommandHandler
                 Action.SnapshotRemove or Action.SnapshotRemoveDeferred => VolumeSnapshotHandler.Remove(editor, command),
                 Action.SnapshotSchedule => VolumeSnapshotHandler.Schedule(editor, command),
                 Action.MarkDiffBase => VolumeSnapshotHandler.MarkDiffBase(editor, command),
+                Action.MovePace => VolumeMoveHandler.Pace(editor, command),
+                Action.MoveBegin => VolumeMoveHandler.Begin(editor, command, id),
+                Action.MoveStep => VolumeMoveHandler.Step(editor, command),
+                Action.MoveCommit => VolumeMoveHandler.Commit(editor, command),
+                Action.SetMirror => SetMirror(editor, command, id),
                 _ => throw new VolumeRefusedException(ErrorCode.UpgradeRequired, "this monitor's release does not support this command"),
             };
             RequireCatalogCapacity(editor, command);
@@ -75,9 +81,11 @@ internal static class VolumeCommandHandler
             ? $"specify between 1 and {MaxTargets} volumes"
         : command is { ActionCase: Action.Create or Action.Provision, Volumes.Count: > 2 }
             ? "specify the new volume and at most one parent"
+        : command is { ActionCase: Action.MovePace or Action.MoveBegin or Action.MoveCommit, Volumes.Count: not 2 }
+            ? "specify the source and the destination"
         : command.Client is not { Id: > 0 } client ? "the client ID is missing"
         : new[] { client.Host, client.Process, command.Open?.Endpoint, command.BreakLock?.Host, command.Snapshot, command.Publish?.Entity }
-            .Concat(command.Open?.ExportName.Split('/', 2) ?? [])
+            .Concat(command.Open?.ExportName.Split('/', 2) ?? []).Append(command.SetMirror?.Mirror?.Target)
             .Any(static text => text is not null && (text.Length > MaxTextLength || text.Any(char.IsControl)))
             ? $"host, process, endpoint, export and snapshot names must be printable and at most {MaxTextLength} characters long"
         : null;
@@ -97,11 +105,23 @@ internal static class VolumeCommandHandler
             ErrorCode.VolumeExists);
     }
 
+    /// <summary>Requires that a name is unused, and ends its use as the former name of a moved volume.</summary>
+    public static void ClaimName(CatalogEditor editor, long pool, string name)
+    {
+        RequireUnusedName(editor, pool, name);
+        string path = $"{editor.GetPoolName(pool)}/{name}";
+        while (editor.FindByFormerPath(path) is { } moved)
+        {
+            editor.Update(moved, r => r.Former.Where(f => f.Path == path).ToList().ForEach(static f => f.Path = ""));
+        }
+    }
+
     /// <summary>Checks the result of a command that adds records. Those that free space, fence or complete a job always succeed.</summary>
     private static void RequireCatalogCapacity(CatalogEditor editor, VolumeCommand command)
     {
         bool adds = command.ActionCase is Action.Create or Action.Update or Action.SnapshotCreate or Action.SnapshotCommit
-            or Action.Provision || command.BeginJob?.Kind == VolumeJobKind.ImportDiff;
+            or Action.Provision or Action.MoveBegin or Action.MoveStep || command.SetMirror?.Create is not null
+            || command.BeginJob?.Kind == VolumeJobKind.ImportDiff;
         foreach (long pool in adds ? command.Volumes.Select(static t => t.Pool).Distinct() : [])
         {
             VolumeRefusedException.ThrowIf(
@@ -121,7 +141,40 @@ internal static class VolumeCommandHandler
         return message;
     }
 
-    private static string Create(CatalogEditor editor, VolumeCommand command, VolumeCreate create, string id)
+    private static string SetMirror(CatalogEditor editor, VolumeCommand command, string id)
+    {
+        (VolumeMirrorState wanted, VolumeTarget target) = (command.SetMirror.Mirror ?? new(), command.Volumes[0]);
+        VolumeRefusedException.ThrowIf(
+            VolumeNames.IsValidId(wanted.Id) && (wanted.Peer is null || VolumeNames.IsValidId(wanted.Peer.Id))
+            && Enum.IsDefined(wanted.Role) && wanted.SynchronizedUnixMs is >= 0 and <= VolumeDirectory.MaxTimeMs
+                ? null
+                : "the state of the mirror is invalid");
+        if (command.SetMirror.Create is { } create)
+        {
+            Create(editor, new VolumeCommand(command) { Create = create }, create, id);
+            target = new VolumeTarget { Pool = target.Pool, Id = id };
+        }
+
+        CatalogVolume volume = editor.Find(target, VolumeAccess.Use, "mirror this volume");
+        VolumeRefusedException.ThrowIf(
+            (volume.Record.Mirror?.Version ?? 0) == wanted.Version ? null : $"the role of '{editor.GetPath(volume)}' has just changed",
+            ErrorCode.ConcurrentChange);
+        if (wanted.Role > VolumeMirrorRole.Primary && !volume.Record.IsSecondary && command.SetMirror.Create is null)
+        {
+            VolumeJobHandler.RequireSettled(editor, volume);
+            volume = VolumeJobHandler.TakeOver(editor, command, volume, "demote");
+        }
+
+        editor.Update(volume, r => r.Mirror = wanted.Role == VolumeMirrorRole.None ? null : new VolumeMirrorState
+        {
+            Id = wanted.Id, Role = wanted.Role, Target = wanted.Target, SynchronizedUnixMs = wanted.SynchronizedUnixMs, Version = r.Version,
+            Peer = wanted.Peer is { } peer ? new VolumeTarget { Pool = peer.Pool, Id = peer.Id } : null, // Without unknown fields.
+        });
+        editor.Reply.Id = volume.Record.Id;
+        return $"updated the mirror of volume '{editor.GetPath(volume)}'";
+    }
+
+    public static string Create(CatalogEditor editor, VolumeCommand command, VolumeCreate create, string id)
     {
         (long pool, string name) = (command.Volumes[0].Pool, command.Volumes[0].Name);
         PoolCatalog volumes = editor.GetPool(pool);
@@ -133,7 +186,7 @@ internal static class VolumeCommandHandler
             VolumeTrashHandler.MoveToTrash(editor, abandoned, retentionMs: 0);
         }
 
-        RequireUnusedName(editor, pool, name);
+        ClaimName(editor, pool, name);
         VolumeRefusedException.ThrowIf(
             volumes.Volumes.Count >= MaxVolumes
                 ? $"pool '{editor.GetPoolName(pool)}' already has {MaxVolumes} volumes, including those in the trash"
@@ -201,7 +254,8 @@ internal static class VolumeCommandHandler
         if (update.HasName)
         {
             editor.Require(VolumeAccess.Use, volume.Pool, null, "rename volumes");
-            RequireUnusedName(editor, volume.Pool, update.Name);
+            ClaimName(editor, volume.Pool, update.Name);
+            volume = editor.Catalog.Find(volume.Key)!; // It may have had that name before a move.
         }
 
         VolumeRefusedException.ThrowIf(
@@ -225,6 +279,7 @@ internal static class VolumeCommandHandler
     {
         VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(size));
         editor.RequireConsistent(volume);
+        editor.RequirePrimary(volume);
         size = VolumeNames.AlignSize(size);
         VolumeRefusedException.ThrowIf(
             size < volume.Record.Size

@@ -19,6 +19,11 @@ internal static partial class VolumeGrantResolver
                 : null;
         }
 
+        if (draft.FeatureLevel < FeatureGates.VolumeMoves && BackupSyntax().IsMatch($"{caps.Mon},{caps.Osd}"))
+        {
+            return ChangeResult.Invalid(ErrorCode.UpgradeRequired, "to use the profile volumes-backup, upgrade all monitors");
+        }
+
         CatalogView view = new(draft.Map, draft.Volumes);
         string AddIds(string text) => UnresolvedGrant().Replace(text, match =>
         {
@@ -40,6 +45,9 @@ internal static partial class VolumeGrantResolver
 
     [GeneratedRegex(@"profile\s+volumes(-|\s+pool=[^\s,;]+\s+volume=)")]
     private static partial Regex NewSyntax();
+
+    [GeneratedRegex(@"profile\s+volumes-backup\s")]
+    private static partial Regex BackupSyntax();
 
     [GeneratedRegex(@"pool=([^\s,;]+)\s+volume=([^\s,;]+)(?=\s*([,;]|$))")]
     private static partial Regex UnresolvedGrant();

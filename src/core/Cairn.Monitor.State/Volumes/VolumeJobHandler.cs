@@ -25,6 +25,19 @@ internal static class VolumeJobHandler
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         VolumeCommandHandler.RequireSizeHistoryCapacity(editor, volume);
 
+        if (command.BeginJob.MirrorId != "" && editor.Draft.FeatureLevel >= FeatureGates.VolumeMoves)
+        {
+            VolumeRefusedException.ThrowIf(
+                volume.Record.Mirror is { Role: VolumeMirrorRole.Standby } mirror && mirror.Id == command.BeginJob.MirrorId
+                    ? null
+                    : $"volume '{editor.GetPath(volume)}' is no longer a standby",
+                ErrorCode.ConcurrentChange);
+        }
+        else if (job.Kind is VolumeJobKind.ImportDiff or VolumeJobKind.Shrink)
+        {
+            editor.RequirePrimary(volume);
+        }
+
         // Undoing an interrupted job is allowed in a full pool: it may need no space.
         if (job.Kind is VolumeJobKind.Restore or VolumeJobKind.ImportDiff && !volume.Record.IsInconsistent)
         {
@@ -74,7 +87,7 @@ internal static class VolumeJobHandler
         VolumeRefusedException.ThrowIf(
             writer?.Since.Value != finish.LockEpoch ? $"volume '{editor.GetPath(volume)}' has been taken over by another process" : null,
             ErrorCode.VolumeFenced);
-        VolumeJob? job = volume.Record.Job?.Kind == finish.Kind ? volume.Record.Job : null;
+        VolumeJob? job = volume.Record.Job is { MoveSource: null } recorded && recorded.Kind == finish.Kind ? recorded : null;
         VolumeRefusedException.ThrowIf(
             job is null && (finish.Kind != VolumeJobKind.Flatten || volume.Record.IsInconsistent) ? "the volume has no such job" : null);
 
@@ -166,13 +179,13 @@ internal static class VolumeJobHandler
     }
 
     /// <summary>Requires that no job is unfinished, except for a flatten, which can simply be dropped.</summary>
-    private static void RequireSettled(CatalogEditor editor, CatalogVolume volume)
+    public static void RequireSettled(CatalogEditor editor, CatalogVolume volume)
     {
         editor.RequireConsistent(volume);
         VolumeRefusedException.ThrowIf(volume.Record.PreviousSize > 0 ? editor.DescribeJob(volume) : null, ErrorCode.VolumeIncomplete);
     }
 
-    private static CatalogVolume TakeOver(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, string verb)
+    public static CatalogVolume TakeOver(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, string verb)
     {
         string action = $"{verb} volume '{editor.GetPath(volume)}'";
         editor.RequireUnpublished(volume, command.Force, action);

@@ -11,6 +11,12 @@ internal static class VolumeLockHandler
 {
     private const int MaxFences = 64;
 
+    /// <returns>The refusal if the volume has been moved or is about to be, or null. Clients retry at its new location.</returns>
+    public static ChangeResult? CheckMove(Draft draft, NamespaceId id) => VolumeKey.FromNamespace(id) is { } key
+        && (draft.Volumes.Moves.ContainsKey(key) || draft.Volumes.Find(key)?.Pace is { Paused: true })
+            ? ChangeResult.Refused(ErrorCode.VolumeMoved, "the volume is being moved to another pool")
+            : null;
+
     /// <returns>The refusal, or null if the caller may write, or if the namespace is not a volume in the catalog.</returns>
     public static ChangeResult? CheckAcquire(Draft draft, NamespaceAcquire command)
     {
@@ -28,6 +34,7 @@ internal static class VolumeLockHandler
             if (!command.HasOpenedVersion)
             {
                 editor.RequireConsistent(volume!);
+                editor.RequirePrimary(volume!);
             }
 
             // The caller's access was checked before the command entered the log, and the volume may have been unpublished since.

@@ -32,6 +32,9 @@ internal static class VolumeOpenHandler
         {
             Snapshot = snapshot, Writable = open.Writable && snapshot == 0, Endpoint = open.Endpoint, ExportName = open.ExportName,
         };
+        VolumeRefusedException.ThrowIf(
+            snapshot == 0 && volume.Pace is { Paused: true } ? $"volume '{editor.GetPath(volume)}' is being moved" : null,
+            ErrorCode.VolumeBusy);
         if (open.HasOpenedVersion)
         {
             VolumeRefusedException.ThrowIf(
@@ -77,7 +80,7 @@ internal static class VolumeOpenHandler
 
     public static string Close(CatalogEditor editor, VolumeCommand command)
     {
-        foreach (VolumeKey key in command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id)).Distinct())
+        foreach (VolumeKey key in command.Volumes.Select(t => editor.Catalog.Follow(new VolumeKey(t.Pool, t.Id))).Distinct())
         {
             if (editor.Catalog.Find(key) is { } volume && volume.Handles.Any(h => IsSame(editor, command, h)))
             {
@@ -141,6 +144,7 @@ internal static class VolumeOpenHandler
 
         // Copy only the known fields. The caller's message may have unknown fields of any size, which must not enter the replicated state.
         handle.Client = new VolumeClientInfo { Id = command.Client.Id, Host = command.Client.Host, Process = command.Client.Process };
+        handle.Client.FollowsMoves = command.Client.FollowsMoves && editor.Draft.FeatureLevel >= FeatureGates.VolumeMoves;
         (handle.Entity, handle.Number) = (editor.Entity, command.Handle);
         (handle.SinceUnixMs, handle.OpenedVersion) = (editor.Draft.StampUnixMs, openedVersion ?? volume.Record.Version);
 

@@ -102,8 +102,10 @@ public sealed class VolumeService
             bool snapshots = command.Describe is { Snapshots: true };
             VolumeDescription DescribeTarget(VolumeTarget target) => Describe(
                 view,
-                view.Find(target, VolumeAccess.Read, "read this volume", orIfPublished: !snapshots, orIfKept: snapshots),
-                snapshots ? static s => !s.Temporary : null);
+                view.Find(
+                    command.Describe.FollowMoves ? view.Follow(target, command.Describe.FormerPath) : target, VolumeAccess.Read,
+                    "read this volume", orIfPublished: !snapshots, orIfKept: snapshots),
+                snapshots ? static s => s is { Temporary: false, CopyOf: 0 } : null);
             VolumeReply reply = command.Heartbeat is not null ? AnswerHeartbeat(view, command, nowMs)
                 : command.List is not null ? List(view, command.Volumes[0].Pool, command.List)
                 : new VolumeReply { Volumes = { LimitReply(command.Volumes.Select(DescribeTarget)) } };
@@ -207,8 +209,10 @@ public sealed class VolumeService
         foreach (HandleReport report in command.Heartbeat.Handles.Where(static h => h.Volume is not null))
         {
             VolumeKey key = new(report.Volume.Pool, report.Volume.Id);
+            key = report.Snapshot == 0 ? view.Catalog.Follow(key) : key;
             CatalogVolume? volume = view.Catalog.Find(key);
             bool isRegistered = volume?.LiveHandles.Any(h => h.Number == report.Number && VolumeSession.Of(h) == session) == true;
+            VolumeMovePace? pace = report.Snapshot == 0 ? volume?.Pace : null;
             HandleStatus? status =
                 view.Map.Pools.ContainsKey(key.Pool) && view.Catalog.Pools.GetValueOrDefault(key.Pool) is not { IsLoaded: true }
                     ? new() { Unknown = true }
@@ -218,11 +222,13 @@ public sealed class VolumeService
                         : new() { Unknown = true }
                 : view.GetInvalidationReason(volume, report.Snapshot, report.OpenedVersion, command.Client.Host) is { } reason
                     ? new() { Invalid = reason }
-                : !isRegistered ? new() { Unregistered = true }
-                : volume!.Record.Version == report.KnownVersion ? null
-                : bytes < MaxHeartbeatBytes ? new() { Record = volume.Record }
-                : new() { Unknown = true }; // The next heartbeat asks again.
-            bytes += status?.Record?.CalculateSize() ?? 0;
+                : pace is { Paused: true } ? new() { Unknown = true }
+                : key.Id == report.Volume.Id && !isRegistered ? new() { Unregistered = true }
+                : volume!.Record.Version == report.KnownVersion && pace is null ? null
+                : bytes >= MaxHeartbeatBytes ? new() { Unknown = true } // The next heartbeat asks again.
+                : key.Id == report.Volume.Id ? new() { Record = volume.Record, Pace = pace }
+                : new() { Moved = new() { Pool = key.Pool, Record = volume.Record }, Pace = pace };
+            bytes += (status?.Record ?? status?.Moved?.Record)?.CalculateSize() ?? 0;
             status?.Number = report.Number;
             reply.Handles.AddRange(status is null ? [] : [status]);
             if (isRegistered && !command.Heartbeat.Confirm)

@@ -23,7 +23,7 @@ internal static class VolumeSnapshotHandler
     public static string Create(CatalogEditor editor, VolumeCommand command)
     {
         VolumeSnapshotCreate create = command.SnapshotCreate;
-        CatalogVolume[] volumes = FindAll(editor, command, create.ReadOnly ? VolumeAccess.Read : VolumeAccess.Use);
+        CatalogVolume[] volumes = FindAll(editor, command, create.Name, create.ReadOnly ? VolumeAccess.Read : VolumeAccess.Use);
         foreach (CatalogVolume volume in volumes)
         {
             editor.RequireConsistent(volume);
@@ -49,7 +49,7 @@ internal static class VolumeSnapshotHandler
     public static string Commit(CatalogEditor editor, VolumeCommand command)
     {
         string name = command.SnapshotCommit.Name;
-        CatalogVolume[] volumes = FindAll(editor, command, VolumeAccess.Use);
+        CatalogVolume[] volumes = FindAll(editor, command, name, VolumeAccess.Use);
         VolumeRefusedException.ThrowIf(
             volumes.Sum(static v => (long)v.Record.CalculateSize()) > VolumeService.MaxReplyBytes / 2
                 ? "the records of these volumes are too large for one group snapshot"
@@ -81,7 +81,10 @@ internal static class VolumeSnapshotHandler
     {
         bool isDeferred = command.SnapshotRemoveDeferred is not null;
         IReadOnlyList<string> labels = (command.SnapshotRemove ?? command.SnapshotRemoveDeferred!).Snapshots;
-        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Manage, "remove snapshots", orIfKept: true);
+        bool isBackup = !command.Force && !isDeferred && labels.Count > 0
+            && labels.All(l => editor.IsBackupSnapshot(command.Volumes[0], l));
+        CatalogVolume volume =
+            editor.Find(command.Volumes[0], isBackup ? VolumeAccess.Read : VolumeAccess.Manage, "remove snapshots", orIfKept: true);
         VolumeRefusedException.ThrowIf(labels.Count > SnapshotHandler.MaxRemovalsPerCommand
             ? $"too many snapshots (maximum {SnapshotHandler.MaxRemovalsPerCommand})"
             : null);
@@ -202,6 +205,10 @@ internal static class VolumeSnapshotHandler
     private static bool CanExpire(CatalogEditor editor, CatalogVolume volume, ulong snapshot) =>
         !editor.IsSnapshotNeeded(volume, snapshot) && !IsDiffBase(volume.GetSnapshot(snapshot));
 
-    private static CatalogVolume[] FindAll(CatalogEditor editor, VolumeCommand command, VolumeAccess needed) =>
-        [.. command.Volumes.Select(t => editor.Find(t, needed, "create a snapshot of this volume")).DistinctBy(static v => v.Key)];
+    private static CatalogVolume[] FindAll(CatalogEditor editor, VolumeCommand command, string name, VolumeAccess needed) =>
+    [
+        .. command.Volumes
+            .Select(t => editor.Find(t, editor.IsBackupSnapshot(t, name) ? VolumeAccess.Read : needed, "create a snapshot of this volume"))
+            .DistinctBy(static v => v.Key),
+    ];
 }

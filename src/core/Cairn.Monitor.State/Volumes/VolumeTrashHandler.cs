@@ -74,17 +74,17 @@ internal static class VolumeTrashHandler
         CatalogVolume volume = Find(editor, command.Volumes[0], VolumeAccess.Use, "restore volumes from the trash");
         string name = command.Undelete.NewName.Length > 0 ? command.Undelete.NewName : volume.Record.Name;
         VolumeRefusedException.ThrowIf(
-            volume.Record.Trash.PurgeAtMs <= editor.Draft.ClockMs
-                ? $"cannot restore volume '{editor.GetPath(volume)}': it is being purged"
-                : null,
+            volume.Record.Trash.PurgeAtMs <= editor.Draft.ClockMs ? $"cannot restore volume '{editor.GetPath(volume)}': it is being purged"
+            : editor.Catalog.Moves.ContainsKey(volume.Key) ? $"cannot restore volume '{editor.GetPath(volume)}': it has been moved"
+            : null,
             ErrorCode.Refused);
         VolumeRefusedException.ThrowIf(
             editor.GetPool(volume.Pool).Names.ContainsKey(name)
                 ? $"volume '{name}' already exists; specify a new name with 'cairn volume trash restore {editor.GetPath(volume)} NAME'"
                 : null,
             ErrorCode.VolumeExists);
-        VolumeCommandHandler.RequireUnusedName(editor, volume.Pool, name);
-        volume = editor.Update(volume, r => (r.Name, r.Trash) = (name, null));
+        VolumeCommandHandler.ClaimName(editor, volume.Pool, name);
+        volume = editor.Update(editor.Catalog.Find(volume.Key)!, r => (r.Name, r.Trash) = (name, null));
         editor.FenceReaders(volume); // The new epoch reveals a later monitor rollback, after which the volume would be purged.
         editor.Reply.Id = volume.Record.Id;
         return $"restored volume '{editor.GetPath(volume)}' from the trash";

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Sockets;
 using Cairn.Client;
 using Cairn.Configuration;
@@ -40,7 +41,7 @@ internal static class ServeCommand
         {
             listening.ForEach(socket => options.Tls.ValidateListener(socket.LocalEndPoint!));
             // Report a missing key before anything waits for the cluster.
-            EntityIdentity.Load(options.Config.TlsDirectory, options.Config.Entity).Dispose();
+            CheckIdentity(options, listening, logger);
             SystemdNotifier systemd = new();
             RequestBudget budget = new(BufferBytes);
             LocalWriterRegistry writers = new();
@@ -77,6 +78,18 @@ internal static class ServeCommand
             foreach (string path in paths)
             {
                 ListenerSocketFactory.RemoveIfStale(path); // The next server may already be listening there.
+            }
+        }
+    }
+
+    private static void CheckIdentity(NbdOptions options, List<Socket> listening, ILogger logger)
+    {
+        using EntityIdentity identity = EntityIdentity.Load(options.Config.TlsDirectory, options.Config.Entity);
+        foreach (IPEndPoint address in listening.Select(static s => s.LocalEndPoint).OfType<IPEndPoint>())
+        {
+            if (options.Tls.IsRequired(address) && !TlsPolicy.CanServe(identity.Certificate, $"{identity.Name}", address.Address))
+            {
+                logger.CertificateLacksAddress($"{address}", $"{identity.Name}", $"{identity.Name}");
             }
         }
     }

@@ -55,10 +55,8 @@ internal sealed class AttachServer : IAsyncDisposable
         FileStream processLock = await AcquireHostLockAsync(Path.Combine(RunDirectory, "lock"), time, stopping).ConfigureAwait(false);
         DeviceContext deviceContext = new(driver, budget, writers, time, logger, stopping);
         FreezeSession.ThawAfterCrash(FrozenPath);
-        DeviceMarkerSet detached = new(Path.Combine(RunDirectory, "ended"));
-        DeviceMarkerSet lost = new(Path.Combine(RunDirectory, "lost"));
         DeviceManager devices = new(
-            deviceContext, new DeviceSymlinkManager(deviceContext, LinkDirectory, UdevControlPath), detached, lost, cluster);
+            deviceContext, new DeviceSymlinkManager(deviceContext, LinkDirectory, UdevControlPath), new(RunDirectory), cluster);
         devices.Start();
         string socket = Path.Combine(RunDirectory, "control");
         File.Delete(socket);

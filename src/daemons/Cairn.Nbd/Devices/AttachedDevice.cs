@@ -21,9 +21,10 @@ internal sealed class AttachedDevice
     private readonly CancellationTokenSource _stopping = new();
     private long _size;
 
-    private AttachedDevice(DeviceContext context, DeviceBackendId backend, Export export)
+    private AttachedDevice(DeviceContext context, DeviceBackendId backend, Export export, string[] sources)
     {
         _context = context;
+        Handover = sources.Length > 0 ? new LockHandover(export.Volume, sources, context.Time) : null;
         Backend = backend;
         Export = export;
     }
@@ -33,6 +34,9 @@ internal sealed class AttachedDevice
     public DeviceBackendId Backend { get; }
 
     public Export Export { get; }
+
+    /// <summary>Null unless the device was attached for a virtual machine that was migrating to this host.</summary>
+    public LockHandover? Handover { get; }
 
     /// <summary>The volume's current name.</summary>
     public string Volume => Export.Volume.Info.ToString();
@@ -46,7 +50,7 @@ internal sealed class AttachedDevice
     public string? LockLostReason { get; private init; }
 
     /// <summary>Whether the volume was taken over, so that all requests fail.</summary>
-    public bool IsLockLost => LockLostReason is not null || Export.Volume.Lost.IsCompleted;
+    public bool IsLockLost => LockLostReason is not null || Handover?.IsLost == true || Export.Volume.Lost.IsCompleted;
 
     /// <summary>The device's current problem, or an empty string if it is healthy.</summary>
     public string Problem =>
@@ -65,10 +69,12 @@ internal sealed class AttachedDevice
 
     /// <summary>Creates a device.</summary>
     /// <param name="export">The export, which must stay open until <see cref="Stopped"/>.</param>
+    /// <param name="sources">The endpoints for <see cref="Handover"/>, if any.</param>
     /// <exception cref="IOException">The kernel rejected the request.</exception>
-    public static async Task<AttachedDevice> ConnectAsync(DeviceContext context, DeviceBackendId backend, Export export)
+    public static async Task<AttachedDevice> ConnectAsync(
+        DeviceContext context, DeviceBackendId backend, Export export, params string[] sources)
     {
-        AttachedDevice device = new(context, backend, export) { _size = export.Volume.Size };
+        AttachedDevice device = new(context, backend, export, sources) { _size = export.Volume.Size };
         (Socket serverEnd, Socket kernelEnd) = SocketPair.Create();
         Task serving = device.ServeAsync(serverEnd);
         using (kernelEnd)
@@ -91,9 +97,10 @@ internal sealed class AttachedDevice
 
     /// <summary>Resumes a device that an earlier process was serving.</summary>
     /// <inheritdoc cref="ConnectAsync" path="/param"/>
-    public static AttachedDevice Resume(DeviceContext context, int number, DeviceBackendId backend, Export export, string? lockLostReason)
+    public static AttachedDevice Resume(
+        DeviceContext context, int number, DeviceBackendId backend, Export export, string? lockLostReason, params string[] sources)
     {
-        AttachedDevice device = new(context, backend, export) { Number = number, LockLostReason = lockLostReason };
+        AttachedDevice device = new(context, backend, export, sources) { Number = number, LockLostReason = lockLostReason };
         device.Stopped = device.RunReconnectLoopAsync(Task.CompletedTask);
         return device;
     }
@@ -179,8 +186,11 @@ internal sealed class AttachedDevice
         using LoopChannel channel = new(socket, loop);
         RequestBudget.Share share = _context.Budget.CreateShare();
         ReplySender sender = new(channel, loop, share.Release);
+        using CancellationTokenSource linked = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, _context.Stopping);
+        Func<Task>? admit = Handover is { } handover ? () => handover.AdmitAsync(linked.Token) : null;
+
         // Reads also fail once the lock is lost. Otherwise a file system would mix its cached state with the volume's new contents.
-        TransmissionLoop transmission = new(new BufferedChannelReader(channel), sender, Export, default, share, () => !IsLockLost);
+        TransmissionLoop transmission = new(new BufferedChannelReader(channel), sender, Export, default, share, () => !IsLockLost, admit);
         using (_context.Stopping.UnsafeRegister(static s => NbdConnection.ShutdownReceive((Socket)s!), socket))
         using (_stopping.Token.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))
         {

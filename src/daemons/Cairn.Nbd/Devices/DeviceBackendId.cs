@@ -7,8 +7,8 @@ namespace Cairn.Nbd.Devices;
 /// state from there, so no file has to be kept in sync. The udev rule also reads the volume's name from it.
 /// </summary>
 /// <param name="Volume">POOL/NAME at the time of attaching. Device paths keep this name even if the volume is renamed.</param>
-/// <param name="Pool">The pool ID.</param>
-/// <param name="Id">The volume ID.</param>
+/// <param name="Pool">The ID of the pool in which the volume was created.</param>
+/// <param name="Id">The ID with which it was created.</param>
 /// <param name="IsShared">Whether other hosts may also write to the volume.</param>
 /// <param name="Snapshot">The snapshot ID, or 0 for the live volume. The name then ends with @SNAPSHOT.</param>
 internal sealed record DeviceBackendId(string Volume, long Pool, string Id, bool IsReadOnly, bool IsShared = false, long Snapshot = 0)
@@ -17,6 +17,10 @@ internal sealed record DeviceBackendId(string Volume, long Pool, string Id, bool
     private const string ReadOnly = "ro";
     private const string Writable = "rw";
     private const string Shared = "shared";
+    private const string GuestSuffix = " guest";
+
+    /// <summary>Whether the content belongs to a virtual machine. The udev rule then keeps this host from interpreting it.</summary>
+    public bool IsForGuests { get; init; }
 
     /// <summary>Whether this device must be the volume's only writer.</summary>
     public bool IsExclusive => !IsReadOnly && !IsShared;
@@ -33,7 +37,10 @@ internal sealed record DeviceBackendId(string Volume, long Pool, string Id, bool
 
     /// <returns>The backend, or null if the device does not belong to Cairn.</returns>
     public static DeviceBackendId? Parse(string text) =>
-        text.Split(' ') is
+        text.EndsWith(GuestSuffix, StringComparison.Ordinal) ? Parse(text[..^GuestSuffix.Length]) is { } plain
+            ? plain with { IsForGuests = true }
+            : null
+        : text.Split(' ') is
             [Prefix, { Length: > 0 } volume, var pool, { Length: > 0 } id, (ReadOnly or Writable or Shared) and var mode, .. var rest]
         && ParseNumber(pool) is { } poolId
         && (rest is [] ? 0 : rest is [var last] && mode == ReadOnly ? ParseNumber(last) : null) is { } snapshot
@@ -44,7 +51,8 @@ internal sealed record DeviceBackendId(string Volume, long Pool, string Id, bool
     {
         string mode = IsReadOnly ? ReadOnly : IsShared ? Shared : Writable;
         string text = string.Create(CultureInfo.InvariantCulture, $"{Prefix} {Volume} {Pool} {Id} {mode}");
-        return Snapshot == 0 ? text : string.Create(CultureInfo.InvariantCulture, $"{text} {Snapshot}");
+        return (Snapshot == 0 ? text : string.Create(CultureInfo.InvariantCulture, $"{text} {Snapshot}"))
+            + (IsForGuests ? GuestSuffix : "");
     }
 
     private static long? ParseNumber(string text) =>

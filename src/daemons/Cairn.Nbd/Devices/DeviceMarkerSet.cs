@@ -1,9 +1,26 @@
 namespace Cairn.Nbd.Devices;
 
-/// <summary>
-/// Records, for the next process, facts about devices that the kernel does not track. One set marks devices that were detached while still
-/// in use, which the kernel keeps until they are released and would accept new sockets for. Another marks devices whose lock was lost.
-/// </summary>
+/// <summary>What the kernel does not track about devices, recorded for the next process.</summary>
+/// <param name="directory">The directory for the markers.</param>
+internal sealed class DeviceMarkers(string directory)
+{
+    /// <summary>Detached while still in use. The kernel keeps such a device until it is released, and accepts sockets for it.</summary>
+    public DeviceMarkerSet Detached { get; } = new(Path.Combine(directory, "ended"));
+
+    /// <summary>The volume was taken over by another host.</summary>
+    public DeviceMarkerSet Lost { get; } = new(Path.Combine(directory, "lost"));
+
+    /// <summary>The names of the virtual machines that use the device.</summary>
+    public DeviceMarkerSet Guests { get; } = new(Path.Combine(directory, "guests"));
+
+    /// <summary>The endpoints from which the lock has yet to be taken over; see <see cref="LockHandover"/>.</summary>
+    public DeviceMarkerSet Incoming { get; } = new(Path.Combine(directory, "incoming"));
+
+    /// <summary>Removes the markers of an earlier device with the same number.</summary>
+    public void Reset(int device) => Array.ForEach([Detached, Lost, Guests, Incoming], set => set.Remove(device));
+}
+
+/// <summary>One kind of <see cref="DeviceMarkers"/>.</summary>
 internal sealed class DeviceMarkerSet
 {
     private readonly string _markerDirectory;
@@ -13,7 +30,24 @@ internal sealed class DeviceMarkerSet
     /// </param>
     public DeviceMarkerSet(string markerDirectory) => _markerDirectory = Directory.CreateDirectory(markerDirectory).FullName;
 
-    public void Add(int device) => File.WriteAllText(GetMarkerPath(device), "");
+    public void Add(int device, params IEnumerable<string> values)
+    {
+        File.WriteAllLines(GetMarkerPath(device) + ".new", values.Select(Uri.EscapeDataString));
+        File.Move(GetMarkerPath(device) + ".new", GetMarkerPath(device), overwrite: true);
+    }
+
+    /// <summary>Returns the values that a device was marked with, which are none if it is not marked.</summary>
+    public string[] Get(int device)
+    {
+        try
+        {
+            return [.. File.ReadAllLines(GetMarkerPath(device)).Select(Uri.UnescapeDataString)];
+        }
+        catch (FileNotFoundException)
+        {
+            return [];
+        }
+    }
 
     public bool Contains(int device) => File.Exists(GetMarkerPath(device));
 

@@ -1,4 +1,5 @@
 using Cairn.Client;
+using Cairn.Maps.Volumes;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
 using Cairn.Volumes.Writing;
@@ -33,6 +34,12 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
 
         return conflict;
     }
+
+    public async Task<VolumeHandle[]> ListOtherWritersAsync(Export export, CancellationToken cancellationToken) =>
+    [
+        .. (await exportManager.ListWritableHandlesAsync(export, cancellationToken).ConfigureAwait(false))
+            .Where(h => !localClientIds.Contains(h.Client.Id)),
+    ];
 
     public Task<string?> ReacquireLockOrGetConflictAsync(Export export, CancellationToken cancellationToken) =>
         AcquireLockOrGetConflictAsync(

@@ -11,11 +11,15 @@ namespace Cairn.Nbd.Devices;
 internal sealed partial class HostVolumesService(DeviceManager devices, TimeProvider time) : HostVolumes.HostVolumesBase
 {
     public override Task<AttachedVolume> Attach(AttachRequest request, ServerCallContext context) => TranslateErrorsAsync(
-        async () => ToWire(await devices.AttachAsync(request.Volume, request.ReadOnly, request.TakeOver, context.CancellationToken)));
+        async () => ToWire(await devices.AttachAsync(
+            request.Volume, request.ReadOnly, request.TakeOver, context.CancellationToken,
+            request.Vm.Length > 0 ? new Guest(request.Vm, request.Incoming) : null)));
 
     public override Task<DetachReply> Detach(DetachRequest request, ServerCallContext context) => TranslateErrorsAsync(async () =>
     {
-        await devices.DetachAsync(request.Volume, request.Force, request.Id, context.CancellationToken);
+        await (request.Vm.Length > 0
+            ? devices.ReleaseAsync(request.Vm, request.Volume)
+            : devices.DetachAsync(request.Volume, request.Force, request.Id, context.CancellationToken));
         return new DetachReply();
     });
 
@@ -34,10 +38,11 @@ internal sealed partial class HostVolumesService(DeviceManager devices, TimeProv
         }
     }
 
-    private static AttachedVolume ToWire(DeviceStatus state) => new()
+    private AttachedVolume ToWire(DeviceStatus state) => new()
     {
         Volume = state.Backend.Volume,
-        Id = state.Backend.Id,
+        Id = state.Id,
+        Vms = { devices.GetGuests(state.Number) },
         Device = DeviceSymlinkManager.GetDevicePath(state.Number),
         Path = state.Path,
         Size = (ulong)state.Size,

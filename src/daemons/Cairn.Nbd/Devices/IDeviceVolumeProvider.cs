@@ -1,3 +1,4 @@
+using Cairn.Maps.Volumes;
 using Cairn.Nbd.Serving;
 
 namespace Cairn.Nbd.Devices;
@@ -18,6 +19,9 @@ internal interface IDeviceVolumeProvider
     /// <param name="force">Whether to take over the lock even from a process that may still be alive.</param>
     /// <returns>Null on success. Otherwise a description of the conflict, such as "is locked by client.host2 on host2 since ...".</returns>
     Task<string?> AcquireLockOrGetConflictAsync(Export export, bool force, CancellationToken cancellationToken);
+
+    /// <summary>Returns the handles with which running processes, except this host's, have the volume open for writing.</summary>
+    Task<VolumeHandle[]> ListOtherWritersAsync(Export export, CancellationToken cancellationToken);
 
     /// <summary>Takes over the lock from the previous process on this host, which had the volume attached.</summary>
     /// <returns>Null on success. Otherwise the reason why the lock was lost.</returns>

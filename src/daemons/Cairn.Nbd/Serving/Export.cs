@@ -12,9 +12,6 @@ internal sealed class Export(Volume volume)
 
     public Volume Volume => volume;
 
-    /// <summary>The pool ID.</summary>
-    public long Pool => volume.Info.PoolId;
-
     /// <summary>The number of connections that use the export. Guarded by the lock of <see cref="ExportManager"/>.</summary>
     public int ReferenceCount { get; set; }
 
@@ -30,7 +27,10 @@ internal sealed class Export(Volume volume)
     public ExportInfo Info => new(volume.Info.ToString(), volume.Size, volume.IsReadOnly);
 
     public ExportBinding Bind(ProcessIdentity process, string name) =>
-        new(process, name, Pool, volume.Info.Id, volume.Info.SnapshotId, volume.Handle!.OpenedVersion) { IsShared = volume.IsShared };
+        new(process, name, volume.Info.Identity.Pool, volume.Info.Identity.Id, volume.Info.SnapshotId, volume.Handle!.OpenedVersion)
+        {
+            IsShared = volume.IsShared,
+        };
 
     /// <summary>Updates the volume's size and the validity of its handle, if the monitors can be reached.</summary>
     public async Task TryRefreshAsync() => await volume.RefreshAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -70,7 +70,11 @@ internal sealed class ExportManager(
         string name, ClientPermissions? caller, Func<bool> isNewClient, ExportBinding? resumed, CancellationToken cancellationToken)
     {
         (VolumePool pool, VolumeInfo info, bool shares) = await FindAsync(name, caller, resumed, cancellationToken).ConfigureAwait(false);
-        Export export = await OpenAsync(pool, info, shares, IsReadOnly(info, caller), isNewClient, cancellationToken).ConfigureAwait(false);
+
+        // A client asks for the same name when it reconnects, even if that is one from before a move.
+        string path = resumed is null && ExportName.Parse(name) is { } given ? $"{given}" : $"{info}";
+        Export export = await OpenAsync(pool, info, path, GetMode(IsReadOnly(info, caller), shares), isNewClient, cancellationToken)
+            .ConfigureAwait(false);
         if (!IsAuthorized(export.Volume, caller))
         {
             await CloseAsync(export).ConfigureAwait(false);
@@ -95,9 +99,11 @@ internal sealed class ExportManager(
         (VolumePool pool, VolumeInfo info) = await FindByIdAsync(poolId, id, snapshot, cancellationToken).ConfigureAwait(false);
         try
         {
-            return await OpenAsync(pool, info, shares, IsReadOnly(info, null), isNewClient: null, cancellationToken).ConfigureAwait(false);
+            VolumeMode mode = GetMode(IsReadOnly(info, null), shares);
+            return await OpenAsync(pool, info, path: "", mode, isNewClient: null, cancellationToken).ConfigureAwait(false);
         }
-        catch (VolumeException e) when (e.Reason is ErrorCode.VolumeInvalidated or ErrorCode.VolumeRestoring or ErrorCode.VolumeIncomplete)
+        catch (VolumeException e) when (e.Reason is ErrorCode.VolumeInvalidated or ErrorCode.VolumeRestoring or ErrorCode.VolumeIncomplete
+            or ErrorCode.VolumeReadOnly)
         {
             throw new VolumeNotFoundException(e.Message, e.Reason);
         }
@@ -165,6 +171,15 @@ internal sealed class ExportManager(
         || (Allows(caller, volume.Info, volume.IsReadOnly ? Access.Read : Access.Read | Access.Write)
             && volume.Ancestors.All(ancestor => Allows(caller, ancestor, Access.Read)));
 
+    /// <summary>Returns the handles that are open for writing on an export's volume now, in all other processes.</summary>
+    public async Task<VolumeHandle[]> ListWritableHandlesAsync(Export export, CancellationToken cancellationToken)
+    {
+        VolumeInfo info = export.Volume.Info;
+        VolumeCommand describe = new() { Volumes = { new VolumeTarget { Pool = info.PoolId, Id = info.Id } }, Describe = new() };
+        VolumeReply reply = await export.Volume.Handle!.Catalog.SendAsync(describe, cancellationToken).ConfigureAwait(false);
+        return [.. reply.Volumes[0].Handles.Where(h => h.Writable && h.Client.Id != client.Id)];
+    }
+
     /// <summary>Logs when volumes become blocked or resume.</summary>
     public void LogBlockedVolumes()
     {
@@ -186,25 +201,28 @@ internal sealed class ExportManager(
 
     /// <summary>Each mode has its own export, so that no client inherits the mode of another. Only one of them can own the lock.</summary>
     private static (long, string, long, VolumeMode) GetKey(VolumeInfo info, VolumeMode mode) =>
-        (info.PoolId, info.Id, info.SnapshotId, mode);
+        (info.Identity.Pool, info.Identity.Id, info.SnapshotId, mode);
 
     private static VolumeMode GetMode(bool readOnly, bool shares) =>
         readOnly ? VolumeMode.Read : shares ? VolumeMode.Write | VolumeMode.Shared : VolumeMode.Write;
 
-    private static async Task<VolumeInfo> GetInfoAsync(
-        VolumePool pool, VolumeReference volume, string? snapshot, CancellationToken cancellationToken) => snapshot is null
-        ? await pool.GetAsync(volume, cancellationToken).ConfigureAwait(false)
-        : (await pool.Snapshots.GetAsync(volume, snapshot, cancellationToken).ConfigureAwait(false)).Volume;
+    private static async Task<(VolumePool, VolumeInfo)> AtSnapshotAsync(
+        Task<(VolumePool, VolumeInfo)> finding, string? snapshot, CancellationToken cancellationToken)
+    {
+        (VolumePool pool, VolumeInfo info) = await finding.ConfigureAwait(false);
+        info = snapshot is null ? info : (await pool.Snapshots.GetAsync(info, snapshot, cancellationToken).ConfigureAwait(false)).Volume;
+        return (pool, info);
+    }
 
     private static ExportException CreateAccessDeniedException(string what, ClientPermissions? caller) => new(
         OptionReplyType.Policy,
         $"{caller?.Entity} is not allowed to use {what}; check its capabilities with 'cairn auth get {caller?.Entity}'");
 
+    /// <param name="path">See <see cref="VolumeOpen.ExportName"/>.</param>
     /// <param name="isNewClient">Null for a device that is resumed, which refers to its volume by ID.</param>
     private async Task<Export> OpenAsync(
-        VolumePool pool, VolumeInfo info, bool shares, bool readOnly, Func<bool>? isNewClient, CancellationToken cancellationToken)
+        VolumePool pool, VolumeInfo info, string path, VolumeMode mode, Func<bool>? isNewClient, CancellationToken cancellationToken)
     {
-        VolumeMode mode = GetMode(readOnly, shares);
         while (true)
         {
             if (TryAddReference(GetKey(info, mode), out Export? existing))
@@ -224,7 +242,7 @@ internal sealed class ExportManager(
                 continue;
             }
 
-            Export opened = await CreateExportAsync(pool, info, mode, isNewClient, cancellationToken).ConfigureAwait(false);
+            Export opened = await CreateExportAsync(pool, info, path, mode, isNewClient, cancellationToken).ConfigureAwait(false);
             lock (_lock)
             {
                 if (_open.TryAdd(GetKey(info, mode), opened))
@@ -266,9 +284,9 @@ internal sealed class ExportManager(
 
     /// <summary>Opens a volume, unless its content was replaced while the client may have had it open through an earlier server.</summary>
     private async Task<Export> CreateExportAsync(
-        VolumePool pool, VolumeInfo info, VolumeMode mode, Func<bool>? isNewClient, CancellationToken cancellationToken)
+        VolumePool pool, VolumeInfo info, string path, VolumeMode mode, Func<bool>? isNewClient, CancellationToken cancellationToken)
     {
-        string name = isNewClient is null || info.SnapshotId != 0 ? "" : info.ToString();
+        string name = info.SnapshotId == 0 ? path : "";
         Task<Volume> TryOpenAsync(bool isResuming) => pool.OpenAsync(
             info, info.SnapshotId == 0 ? "" : $"{info.SnapshotId}", mode,
             new VolumeOpen { Endpoint = endpointId, Resuming = isResuming, ExportName = name }, cancellationToken);
@@ -364,10 +382,11 @@ internal sealed class ExportManager(
     {
         try
         {
-            VolumePool pool = await VolumePool.OpenAsync(client, name.Pool, cancellationToken).ConfigureAwait(false);
             string[] parts = name.Volume.Split('@', 2);
-            VolumeInfo info = await GetInfoAsync(pool, parts[0], parts.ElementAtOrDefault(1), cancellationToken).ConfigureAwait(false);
-            return resumed is null || (info.PoolId, info.Id, info.SnapshotId) == (resumed.Pool, resumed.Id, resumed.Snapshot)
+            (VolumePool pool, VolumeInfo info) = await AtSnapshotAsync(
+                FindByNameAsync(name.Pool, parts[0], cancellationToken), parts.ElementAtOrDefault(1), cancellationToken)
+                .ConfigureAwait(false);
+            return resumed is null || (info.Identity, info.SnapshotId) == ((resumed.Pool, resumed.Id), resumed.Snapshot)
                 ? (pool, info)
                 : throw new VolumeException(
                     ErrorCode.VolumeInvalidated,
@@ -379,13 +398,35 @@ internal sealed class ExportManager(
         }
     }
 
+    /// <summary>A name also refers to the volume that had it before a move, even if its pool has been removed since.</summary>
+    private async Task<(VolumePool, VolumeInfo)> FindByNameAsync(string pool, string name, CancellationToken cancellationToken)
+    {
+        Task<PoolContext> opening = client.OpenPoolAsync(pool, cancellationToken);
+        await ((Task)opening).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        long id = opening.Exception?.InnerException is PoolNotFoundException ? -1 : (await opening.ConfigureAwait(false)).PoolId;
+        try
+        {
+            return await VolumePool.FindAsync(client, new VolumeTarget { Pool = id, Name = name }, $"{pool}/{name}", cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (PoolNotFoundException)
+        {
+            throw new PoolNotFoundException($"pool '{pool}' does not exist");
+        }
+    }
+
     private async Task<(VolumePool, VolumeInfo)> FindByIdAsync(long poolId, string id, long snapshot, CancellationToken cancellationToken)
     {
-        string name = client.Map.Pools.GetValueOrDefault(poolId)?.Name
-            ?? throw new VolumeNotFoundException($"pool {poolId} of volume {id} no longer exists", ErrorCode.PoolNotFound);
-        VolumePool pool = await VolumePool.OpenAsync(client, name, cancellationToken).ConfigureAwait(false);
-        string? label = snapshot == 0 ? null : $"{snapshot}";
-        return (pool, await GetInfoAsync(pool, VolumeReference.FromId(id), label, cancellationToken).ConfigureAwait(false));
+        try
+        {
+            return await AtSnapshotAsync(
+                VolumePool.FindAsync(client, poolId, id, cancellationToken), snapshot == 0 ? null : $"{snapshot}", cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (PoolNotFoundException)
+        {
+            throw new VolumeNotFoundException($"pool {poolId} of volume {id} no longer exists", ErrorCode.PoolNotFound);
+        }
     }
 
     private bool IsReadOnly(VolumeInfo volume, ClientPermissions? caller) =>

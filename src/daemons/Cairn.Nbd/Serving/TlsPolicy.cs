@@ -1,4 +1,5 @@
 using System.Net;
+using System.Security.Cryptography.X509Certificates;
 using Cairn.Configuration;
 
 namespace Cairn.Nbd.Serving;
@@ -26,6 +27,12 @@ internal readonly record struct TlsPolicy(bool IsAlwaysRequired, bool AllowsAllL
                 + "use --socket PATH or --tls, or pass --allow-all-local-users to accept this risk");
         }
     }
+
+    /// <summary>Whether a certificate has this address, or a host name that may resolve to it. The entity's name does not count.</summary>
+    public static bool CanServe(X509Certificate2 certificate, string entity, IPAddress address) =>
+        certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().Any(names => names.EnumerateDnsNames().Any(n => n != entity)
+            || names.EnumerateIPAddresses()
+                .Any(a => a.Equals(address) || address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any)));
 
     private static bool IsLoopback(EndPoint local) => local is IPEndPoint ip && IPAddress.IsLoopback(ip.Address);
 }

@@ -12,7 +12,7 @@ internal sealed class VolumeClient(Volume volume, Func<TimeSpan?> findStartTime,
     public Volume Volume => volume;
 
     /// <summary>The identity of the volume. Its ID is unique only within its pool.</summary>
-    public (long Pool, string Id) VolumeId => (volume.Info.PoolId, volume.Info.Id);
+    public (long Pool, string Id) VolumeId => volume.Info.Identity;
 
     /// <summary>Whether another writer has displaced the client. After a forced change, it may open the volume again instead.</summary>
     public bool IsDisplaced => volume.Lost.IsCompleted && volume.Handle?.Error is null;

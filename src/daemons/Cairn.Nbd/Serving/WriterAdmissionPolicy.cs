@@ -136,7 +136,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     {
         lock (_lock)
         {
-            return _registries.Any(r => r.FindClients((volume.Info.PoolId, volume.Info.Id)).Any(
+            return _registries.Any(r => r.FindClients(volume.Info.Identity).Any(
                 b => b.Role == ClientRole.Writer && b.Process.IsRunning));
         }
     }
@@ -196,7 +196,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         {
             foreach (ReconnectRegistry registry in _registries)
             {
-                foreach (ExportBinding binding in registry.FindClients((volume.Info.PoolId, volume.Info.Id)).Where(predicate))
+                foreach (ExportBinding binding in registry.FindClients(volume.Info.Identity).Where(predicate))
                 {
                     registry.AdvanceRole(binding, ClientRole.Displaced);
                 }

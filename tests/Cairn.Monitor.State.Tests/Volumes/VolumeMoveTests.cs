@@ -1,0 +1,68 @@
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
+using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
+
+namespace Cairn.Monitor.State.Tests.Volumes;
+
+public sealed class VolumeMoveTests
+{
+    private readonly CatalogWorld _world = new();
+
+    public VolumeMoveTests() => Ok(_world.Create("a"));
+
+    [Fact]
+    public void A_volume_that_an_older_release_has_open_is_not_moved()
+    {
+        Ok(_world.Open("a", new Caller(7, "old") { FollowsMoves = false }));
+        ResultAssert.Is(ErrorCode.VolumeInUse, _world.Move("a", "gold/a"), "before the upgrade");
+    }
+
+    [Fact]
+    public void Only_an_administrator_of_both_pools_can_move_a_volume()
+    {
+        foreach (string other in (string[])["vms", "gold"])
+        {
+            Caller half =
+                _world.AddClient(other, $"profile volumes pool=vms, profile volumes pool=gold, profile volumes-admin pool={other}");
+            ResultAssert.Is(ErrorCode.PermissionDenied, _world.Move("a", "gold/a", half));
+        }
+    }
+
+    [Fact]
+    public void A_former_name_refers_to_the_moved_volume_only_until_another_takes_it()
+    {
+        ChangeResult Find() => _world.Run("a", new() { Describe = new() { FollowMoves = true, FormerPath = "vms/a" } });
+        string moved = Ok(_world.Move("a", "gold/b")).Id;
+        Assert.Equal(moved, Ok(Find()).Volumes[0].Record.Id);
+        Ok(_world.Create("a"));
+        Assert.NotEqual(moved, Ok(Find()).Volumes[0].Record.Id);
+        Ok(_world.Remove("a"));
+        ResultAssert.Is(ErrorCode.VolumeNotFound, Find());
+    }
+
+    [Fact]
+    public void A_handle_from_a_pool_with_higher_versions_is_still_invalidated_after_a_move()
+    {
+        Enumerable.Range(0, 20).ToList().ForEach(_ => Ok(_world.Update("a", new VolumeUpdate { StrictLock = false })));
+        ulong opened = Ok(_world.Open("a")).OpenedVersion;
+        Ok(_world.Move("a", "gold/a"));
+        Assert.Null(_world["gold/a"].Record.GetInvalidationReason(opened, "", ""));
+        Ok(_world.Begin("gold/a", VolumeJobKind.Shrink, force: true));
+        Assert.NotNull(_world["gold/a"].Record.GetInvalidationReason(opened, "", ""));
+    }
+
+    [Fact]
+    public void The_backup_profile_manages_its_own_snapshots_and_nothing_else()
+    {
+        Caller service = _world.AddClient("backup", "profile volumes-backup pool=vms");
+        Ok(_world.Snapshot("a", "monday"));
+        Ok(_world.Snapshot("a", "cairn-backup-x-1", service));
+        Ok(_world.RemoveSnapshot("a", "cairn-backup-x-1", service));
+        ChangeResult[] refused =
+        [
+            _world.Snapshot("a", "other", service), _world.RemoveSnapshot("a", "monday", service), _world.Remove("a", service),
+            _world.RemoveSnapshot("a", $"{_world.GetSnapshotIds(_world["a"])[0]}", service), _world.Open("a", service),
+        ];
+        Assert.All(refused, static result => ResultAssert.Is(ErrorCode.PermissionDenied, result));
+    }
+}

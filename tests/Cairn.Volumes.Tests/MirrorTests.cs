@@ -1,0 +1,132 @@
+namespace Cairn.Volumes.Tests;
+
+/// <summary>A second pool stands for the other cluster. The library shares nothing between the two but the client.</summary>
+public sealed class MirrorTests
+{
+    public static TheoryData<int> Seeds => [.. Enumerable.Range(1, 12)];
+
+    [Fact]
+    public void A_planned_failover_and_the_failback_send_only_the_changes() => Simulate(async world =>
+    {
+        VolumePool remote = await PairAsync(world);
+        await FailsAsync(ErrorCode.VolumeReadOnly, remote.OpenAsync("v"));
+        await FailsAsync(ErrorCode.VolumeReadOnly, remote.GrowAsync("v", Block));
+        await using (await world.Pool.OpenAsync("v"))
+        {
+            await FailsAsync(ErrorCode.VolumeInUse, world.Pool.Mirrors.DemoteAsync("v"));
+        }
+
+        await ChangeAsync(world.Pool, 0, 2);
+        await world.Pool.Mirrors.DemoteAsync("v");
+        await FailsAsync(ErrorCode.ConfirmationRequired, remote.Mirrors.PromoteAsync("v"));
+        Assert.Equal((Block, MirrorRole.Standby, MirrorRole.Ready), await SynchronizeAsync(world, remote));
+        await FailsAsync(ErrorCode.ConfirmationRequired, world.Pool.Mirrors.PromoteAsync("v"));
+        await remote.Mirrors.PromoteAsync("v");
+        await remote.RenameAsync("v", "w");
+        await remote.ResizeAsync("w", 2 * Block, allowShrink: true);
+        await ChangeAsync(remote, 1, 3, "w");
+        await remote.Mirrors.DemoteAsync("w");
+        Assert.Equal((Block, MirrorRole.Standby, MirrorRole.Ready), await SynchronizeAsync(world, remote));
+        await world.Pool.Mirrors.PromoteAsync("v");
+        await world.Pool.GrowAsync("v", Block);
+        AssertBytes([.. Bytes(2, Block), .. Bytes(3, Block), .. Bytes(0, Block)], await world.ReadAsync());
+        Assert.Single(await world.Pool.Snapshots.ListAsync("v"));
+    });
+
+    [Fact]
+    public void A_split_brain_changes_neither_side_until_one_is_restored_and_even_then_keeps_its_data() => Simulate(async world =>
+    {
+        VolumePool remote = await PairAsync(world);
+        await ChangeAsync(world.Pool, 0, 2);
+        await remote.Mirrors.PromoteAsync("v", force: true);
+        await ChangeAsync(remote, 1, 3);
+        (byte[] lost, byte[] kept) = (await world.ReadAsync(), await ReadAsync(remote));
+
+        await FailsAsync(ErrorCode.VolumeSplitBrain, SynchronizeAsync(world, remote), "both primary");
+        await world.Pool.Mirrors.DemoteAsync("v");
+        string common = Assert.Single(await remote.Snapshots.ListAsync("v")).Name;
+        await FailsAsync(ErrorCode.VolumeSplitBrain, SynchronizeAsync(world, remote), $"cairn volume restore data/v@{common}");
+        AssertBytes(lost, await world.ReadAsync());
+        VolumeSnapshot? undo = await world.Pool.Snapshots.RestoreAsync("v", common);
+        Assert.Equal((Block, MirrorRole.Primary, MirrorRole.Standby), await SynchronizeAsync(world, remote));
+        AssertBytes(kept, await world.ReadAsync());
+        AssertBytes(lost, await world.ReadAsync("v", undo!.Name));
+    });
+
+    [Fact]
+    public void A_standby_that_was_restored_and_another_volume_with_its_name_are_not_overwritten() => Simulate(async world =>
+    {
+        VolumePool remote = await PairAsync(world);
+        await remote.Snapshots.CreateAsync("v", "old");
+        await ChangeAsync(world.Pool, 0, 2);
+        await SynchronizeAsync(world, remote);
+        await remote.Snapshots.RestoreAsync("v", "old");
+        await FailsAsync(ErrorCode.VolumeSplitBrain, SynchronizeAsync(world, remote));
+        AssertBytes(Bytes(1, 4 * ObjectSize), await ReadAsync(remote));
+
+        await remote.RemoveAsync("v");
+        await remote.CreateAsync("v", Block);
+        await FailsAsync(ErrorCode.VolumeExists, SynchronizeAsync(world, remote));
+        await FailsAsync(ErrorCode.InUse, world.Pool.Mirrors.SynchronizeAsync("v", remote, "second"), "'dr'");
+    });
+
+    /// <summary>The sides take turns. In the last round, a forced promotion must find a whole image.</summary>
+    [Theory]
+    [MemberData(nameof(Seeds))]
+    public void Killed_synchronizations_leave_complete_snapshots_and_never_two_promotable_copies(int seed) => Simulate(
+        async world =>
+        {
+            Random random = new(seed);
+            VolumePool[] pools = [world.Pool, await PairAsync(world)];
+            for (byte round = 2; round < 8; round++)
+            {
+                (VolumePool primary, VolumePool other) = (pools[round % 2], pools[(round + 1) % 2]);
+                await using (Volume volume = await primary.OpenAsync("v"))
+                {
+                    await volume.WriteAsync(0, Bytes(round, 4 * ObjectSize));
+                }
+
+                await primary.Mirrors.DemoteAsync("v");
+                VolumeProcess service = await world.AddHostAsync("service");
+                service.Process.Start(async () =>
+                    await service.Pool.Mirrors.SynchronizeAsync("v", await VolumePool.OpenAsync(service.Process.Client, "remote"), "dr"));
+                await world.DelayAsync(random.NextDouble() * 0.25);
+                service.Process.Kill();
+                await world.DelayAsync(45);
+                MirrorRole[] roles = [(await primary.GetAsync("v")).MirrorRole, (await other.GetAsync("v")).MirrorRole];
+                Assert.False(roles is [MirrorRole.Demoted, MirrorRole.Ready]);
+                if (round == 7)
+                {
+                    await other.Mirrors.PromoteAsync("v", force: true);
+                    Assert.InRange(Assert.Single((await ReadAsync(other)).Distinct()), 6, 7);
+                    return;
+                }
+
+                await SynchronizeAsync(world, pools[1]);
+                await other.Mirrors.PromoteAsync("v");
+                AssertBytes(Bytes(round, 4 * ObjectSize), await ReadAsync(other));
+            }
+        },
+        seed);
+
+    private static async Task<VolumePool> PairAsync(SimulatedVolumes world)
+    {
+        VolumePool remote = await world.AddPoolAsync("remote");
+        await world.CreateFilledAsync(1, 4);
+        Assert.Equal((4 * ObjectSize, MirrorRole.Primary, MirrorRole.Standby), await SynchronizeAsync(world, remote));
+        return remote;
+    }
+
+    private static async Task<(long Bytes, MirrorRole Source, MirrorRole Destination)> SynchronizeAsync(
+        SimulatedVolumes world, VolumePool remote)
+    {
+        MirrorResult result = await world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr");
+        return (result.Bytes, result.Source.MirrorRole, result.Destination.MirrorRole);
+    }
+
+    private static async Task ChangeAsync(VolumePool pool, int block, byte value, string name = "v")
+    {
+        await using Volume volume = await pool.OpenAsync(name);
+        await volume.WriteAsync(block * Block, Bytes(value, Block));
+    }
+}
