@@ -24,12 +24,16 @@ static void report(const char *word, uint32_t n) { print(word); print(" "); prin
 static void require(int condition, const char *failure, uint32_t n) { if (!condition) for (report(failure, n);;) __asm__("hlt"); }
 static uint32_t read_pci(int slot, int offset) { OUT(uint32_t, 0xcf8, 1u << 31 | slot << 11 | offset); return in(0xcfc); }
 
+// A change of CR0 flushes the emulator's TLB. Without that, QEMU before 9.0 misses writes to memory during a migration.
+static void flush_tlb(void) { __asm__ volatile("mov %%cr0, %%eax; xor $0x10000, %%eax; mov %%eax, %%cr0" : : : "eax", "memory"); }
+
 static void describe(int i, volatile void *address, uint32_t length, int is_written, int next) {
     queue.descriptors[i].address = (uintptr_t)address, queue.descriptors[i].length = length;
     queue.descriptors[i].flags = is_written << 1 | (next > 0), queue.descriptors[i].next = next;
 }
 
 static void submit(uint32_t type, uint32_t sector) {
+    flush_tlb();
     volatile uint32_t header[4] = {type, 0, sector, 0};
     volatile uint8_t status = 255;
     describe(0, header, sizeof header, 0, type == FLUSH ? 2 : 1);
@@ -38,6 +42,7 @@ static void submit(uint32_t type, uint32_t sector) {
     queue.available++;
     OUT(uint16_t, device + 16, 0);
     while (queue.used != queue.available) __asm__("pause");
+    flush_tlb();
     require(status == 0, "failed: I/O error at sector", sector);
 }
 

@@ -121,12 +121,26 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
             new BackupPolicy(p.Key, p.Value.Target, p.Value.Rules, [.. p.Value.Sources.Select(static s => s.Name)], p.Value.Labels)),
     ];
 
-    /// <summary>Returns the IDs of the pools that policies refer to, each with whether the policy's target is a cluster.</summary>
-    public async Task<IReadOnlySet<(long Pool, bool IsMirrored)>> ListPoolsAsync(CancellationToken token = default)
+    /// <summary>Returns the pools in which the policies' volumes are now, each with whether the policy's target is a cluster.</summary>
+    public async Task<IReadOnlySet<(string Pool, bool IsMirrored)>> ListPoolsAsync(CancellationToken token = default)
     {
-        BackupConfig config = await ReadAsync(token);
-        return config.Policies.Values
-            .SelectMany(p => p.Sources.Select(s => (s.Pool, GetTarget(config, p.Target).ClusterPool != ""))).ToHashSet();
+        (BackupConfig config, HashSet<(string, bool)> pools) = (await ReadAsync(token), []);
+        await client.RefreshMapAsync(token);
+        foreach ((PolicyRecord policy, var source) in config.Policies.Values.SelectMany(static p => p.Sources.Select(s => (p, s))))
+        {
+            try
+            {
+                string name = source.VolumeId == "" ? client.OpenPool(source.Pool).PoolName
+                    : (await VolumePool.FindAsync(client, source.Pool, source.VolumeId, token)).Pool.Name;
+                pools.Add((name, GetTarget(config, policy.Target).ClusterPool != ""));
+            }
+            catch (CairnException e) when (e is VolumeNotFoundException or PoolNotFoundException)
+            {
+                // The policy's status reports that.
+            }
+        }
+
+        return pools;
     }
 
     /// <summary>Stops a policy. Its backups are kept, until a policy of the same name expires them.</summary>
@@ -144,7 +158,17 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         GetTarget(await ReadAsync(token), target);
         await using IObjectLock held = await pool.LockAsync(Locks, GetLock(target, volume), token);
         IReadOnlyList<BackupResult> results = [];
-        await RunAsync(target, volume, "", isFull, progress, completed => results = completed, token);
+        StatusRecord status = new() { SuccessUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds() };
+        await RunAsync(target, volume, "", retention: [], isFull, progress, completed => results = completed, token);
+
+        // A standby has one state, whoever has updated it. The service removes the records of policies that do not select the volume.
+        status.Backup = results[^1].Backup.Id;
+        KeyValuePair<string, ReadOnlyMemory<byte>>[] records =
+        [
+            .. (await ReadAsync(token)).Policies.Values.Where(p => p.Target == target && results[^1].Standby != "")
+                .Select(p => KeyValuePair.Create(BackupScheduler.GetStatusKey(p, volume), (ReadOnlyMemory<byte>)status.ToByteArray())),
+        ];
+        await (records.Length == 0 ? Task.CompletedTask : pool.SetOmapAsync(BackupScheduler.Status, records, token));
         return results;
     }
 
@@ -153,19 +177,16 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         pool.TryLockAsync(Locks, GetLock(target, volume), token);
 
     /// <param name="onCompleted">Called before old backups are removed, which can fail by itself.</param>
+    /// <param name="retention">For a cluster: the rules of all policies that select the volume. Without any, nothing expires.</param>
     internal async Task RunAsync(
-        string target, VolumeInfo volume, string policy, bool isFull, IProgress<long>? progress,
+        string target, VolumeInfo volume, string policy, BackupSchedule[] retention, bool isFull, IProgress<long>? progress,
         Action<IReadOnlyList<BackupResult>> onCompleted, CancellationToken token)
     {
-        BackupConfig config = await ReadAsync(token);
-        TargetRecord record = GetTarget(config, target);
+        TargetRecord record = GetTarget(await ReadAsync(token), target);
         VolumePool volumes = await VolumePool.OpenAsync(client, client.OpenPool(volume.PoolId).PoolName, token);
         if (record.ClusterPool != "")
         {
-            // The snapshots do not show who created them, so all policies of the target retain them.
-            BackupSchedule[] schedules =
-                [.. config.Policies.Values.Where(p => p.Target == target).Select(static p => new BackupSchedule(p.Rules))];
-            onCompleted([await ClusterBackup.RunAsync(volumes, volume, target, record, schedules, progress, time, token)]);
+            onCompleted([await ClusterBackup.RunAsync(volumes, volume, target, record, retention, progress, time, token)]);
             return;
         }
 

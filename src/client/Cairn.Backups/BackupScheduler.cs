@@ -6,7 +6,8 @@ namespace Cairn.Backups;
 /// <param name="pool">The pool <see cref="BackupCatalog.PoolName"/>.</param>
 public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimeProvider time)
 {
-    private const string Status = "status";
+    internal const string Status = "status";
+
     private const int MaxErrorLength = 1000;
 
     /// <summary>The monitors forget a report after a minute.</summary>
@@ -43,7 +44,9 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
                 {
                     (List<Job> jobs, string[] obsolete) = await ListJobsAsync(token);
                     intervalMs = jobs.Count == 0 ? 2000 : Math.Min(MaxIntervalMs, jobs.Min(static j => j.Schedule.ShortestPeriodMs) / 10);
+                    var schedules = jobs.ToLookup(static job => (job.Policy.Target, job.Volume?.Id), static job => job.Schedule);
                     _due = jobs.Where(job => job.Volume is not null && job.IsDue(job.Status, NowMs))
+                        .Select(job => job with { Retention = [.. schedules[(job.Policy.Target, job.Volume!.Id)]] })
                         .OrderBy(static job => Math.Max(job.Status.SuccessUnixMs, job.Status.FailureUnixMs))
                         .GroupBy(static job => job.Policy.Target).ToDictionary(static g => g.Key, static g => new ConcurrentQueue<Job>(g));
                     workers.RemoveAll(static worker => worker.Task.IsCompleted);
@@ -68,6 +71,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
             await Task.WhenAll(workers.Select(static worker => worker.Task)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
+
+    internal static string GetStatusKey(PolicyRecord policy, VolumeInfo? volume) => $"{policy.Id}/{volume?.OriginalId}";
 
     private BackupStatus Describe(Job job) => new(
         job.Name, job.Policy.Target, job.Path,
@@ -176,7 +181,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
 
         try
         {
-            await _catalog.RunAsync(job.Policy.Target, job.Volume!, job.Name, isFull: false, progress: null, Complete, token);
+            await _catalog.RunAsync(
+                job.Policy.Target, job.Volume!, job.Name, job.Retention, isFull: false, progress: null, Complete, token);
         }
         catch (Exception e) when (!token.IsCancellationRequested)
         {
@@ -193,7 +199,10 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
     private sealed record Job(
         string Name, PolicyRecord Policy, BackupSchedule Schedule, string Path, VolumeInfo? Volume, StatusRecord Status)
     {
-        public string Key => $"{Policy.Id}/{Volume?.OriginalId}";
+        public string Key => GetStatusKey(Policy, Volume);
+
+        /// <summary>The rules of all policies that back up this volume to this target.</summary>
+        public BackupSchedule[] Retention { get; init; } = [];
 
         /// <summary>A demoted volume is waiting for its last backup, but not for another if that has run since it was listed.</summary>
         public bool IsDue(StatusRecord status, long nowMs) => Schedule.IsDue(

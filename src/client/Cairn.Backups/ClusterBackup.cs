@@ -9,7 +9,7 @@ internal static class ClusterBackup
         await (await VolumePool.OpenAsync(remote, target.ClusterPool, token)).ListAsync(token).AnyAsync(token);
     }
 
-    /// <param name="schedules">The standby keeps the snapshots that any of them retains.</param>
+    /// <param name="schedules">The standby keeps the snapshots that any of them retains, or all if there are none.</param>
     public static async Task<BackupResult> RunAsync(
         VolumePool pool, VolumeInfo volume, string name, TargetRecord target, BackupSchedule[] schedules, IProgress<long>? progress,
         TimeProvider time, CancellationToken token)
@@ -27,7 +27,7 @@ internal static class ClusterBackup
                 },
                 token),
             FindExpired = times => schedules.Aggregate(
-                Enumerable.Range(0, times.Length),
+                Enumerable.Range(0, schedules.Length == 0 ? 0 : times.Length),
                 (expired, schedule) => expired.Intersect(
                     schedule.FindExpired([.. Enumerable.Range(0, times.Length)], i => times[i].ToUnixTimeMilliseconds()))),
         };
@@ -49,6 +49,16 @@ internal static class ClusterBackup
         };
     }
 
-    private static Task<CairnClient> ConnectAsync(TargetRecord target, CancellationToken token) =>
-        CairnClient.ConnectAsync(CairnClientOptions.FromFile(target.Url, target.ClusterClient), token);
+    private static async Task<CairnClient> ConnectAsync(TargetRecord target, CancellationToken token)
+    {
+        try
+        {
+            return await CairnClient.ConnectAsync(CairnClientOptions.FromFile(target.Url, target.ClusterClient), token);
+        }
+        catch (CairnException e)
+        {
+            throw new BackupException(
+                ErrorCodes.FromName(e.Code) ?? ErrorCode.Unavailable, $"cannot connect to the cluster in {target.Url}: {e.Message}", e);
+        }
+    }
 }

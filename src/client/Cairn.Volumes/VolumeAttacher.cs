@@ -32,6 +32,7 @@ public sealed class VolumeAttacher(string? controlSocket = null)
             TakeOver = options.BreakLock,
             Vm = options.VirtualMachine ?? "",
             Incoming = options.IsIncoming,
+            ExpectedId = options.ExpectedId ?? "",
         };
         if (options.Passphrase is not { } passphrase)
         {
@@ -70,12 +71,24 @@ public sealed class VolumeAttacher(string? controlSocket = null)
     /// <summary>Ends a virtual machine's use of a volume. The volume is detached unless another one on this host uses it.</summary>
     /// <param name="volume">The volume, or null for all that were attached for this virtual machine.</param>
     /// <param name="startService">Whether to start the service, or to wait for its restart, instead of failing.</param>
-    public Task ReleaseAsync(
+    /// <exception cref="VolumeException">A volume was specified, and a process still has its device open.</exception>
+    public async Task ReleaseAsync(
         string virtualMachine, string? volume = null, bool startService = true, CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrEmpty(virtualMachine);
+        foreach (VolumeAttachment device in volume is null ? [] : await ListAsync(startService, cancellationToken).NoContext())
+        {
+            // QEMU does not open a device exclusively, so the kernel does not report it as busy.
+            if (device.Volume == volume && device.VirtualMachines == virtualMachine && FindOpener(device.Device) is { } process)
+            {
+                throw new VolumeException(
+                    ErrorCode.VolumeMounted, $"process {process} still has volume {volume} open; unplug the disk or stop {virtualMachine}");
+            }
+        }
+
         DetachRequest request = new() { Vm = virtualMachine, Volume = volume ?? "" };
-        return CallAsync(d => d.DetachAsync(request, cancellationToken: cancellationToken).ResponseAsync, startService, cancellationToken);
+        await CallAsync(d => d.DetachAsync(request, cancellationToken: cancellationToken).ResponseAsync, startService, cancellationToken)
+            .NoContext();
     }
 
     /// <summary>Removes exactly this device unless it is in use, even if another attached volume has had the same name.</summary>
@@ -137,6 +150,20 @@ public sealed class VolumeAttacher(string? controlSocket = null)
             return mountPoints.Count(FsFreeze.Thaw) == mountPoints.Count; // The service has exited and may not have thawed them.
         }
     }
+
+    /// <returns>The ID of a process that has the device open, or null.</returns>
+    private static string? FindOpener(string device) => new DirectoryInfo("/proc").EnumerateDirectories().FirstOrDefault(process =>
+    {
+        try
+        {
+            return char.IsAsciiDigit(process.Name[0])
+                && new DirectoryInfo($"{process.FullName}/fd").EnumerateFileSystemInfos().Any(file => file.LinkTarget == device);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return false; // It has exited.
+        }
+    })?.Name;
 
     private static VolumeAttachment ToAttachment(AttachedVolume attached) => LuksMapping.Resolve(new(
         attached.Volume, attached.Path, attached.Device, (long)attached.Size, attached.ReadOnly, attached.Shared, attached.Problem,
@@ -213,6 +240,9 @@ public sealed record VolumeAttachOptions
     /// write.
     /// </summary>
     public bool IsIncoming { get; init; }
+
+    /// <summary>For a virtual machine: the start of <see cref="VolumeInfo.OriginalId"/>, so that any other volume is refused.</summary>
+    public string? ExpectedId { get; init; }
 
     /// <summary>
     /// The key of a volume in the LUKS format, or null. The attachment then describes the decrypted device. The volume is never formatted;

@@ -75,8 +75,8 @@ public sealed class VolumeMirrors
                 ? new VolumeException(ErrorCode.VolumeIncomplete, $"cannot promote volume {copy.Info}: its first copy is incomplete")
                 : new VolumeException(
                     ErrorCode.ConfirmationRequired,
-                    $"cannot promote volume {copy.Info}: its other copy may have newer data; demote that one and wait for the next "
-                    + "synchronization or, if its cluster is lost, use --force");
+                    $"cannot promote volume {copy.Info}: its other copy is primary or ready, and may have newer data; demote that one "
+                    + "and wait for the next backup or, if its cluster is lost, use --force");
         }
 
         await copy.SetRoleAsync(VolumeMirrorRole.Primary).NoContext();

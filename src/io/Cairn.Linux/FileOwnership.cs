@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Linux;
@@ -43,7 +44,7 @@ public static class FileOwnership
 
     /// <summary>
     /// Makes root access files as the owner of a directory would. The owner can then use what root creates there, and cannot reach the
-    /// files of other users through symbolic links. The groups of this process still apply. Other users are not affected.
+    /// files of other users through symbolic links. Other users are not affected.
     /// </summary>
     /// <param name="work">It must stay on this thread.</param>
     public static T RunAsOwner<T>(string directory, Func<T> work)
@@ -53,6 +54,7 @@ public static class FileOwnership
             return work();
         }
 
+        uint[] groups = ReplaceThreadGroups([]);
         (uint group, uint user) = (Libc.setfsgid(stat.Group), Libc.setfsuid(stat.User));
         try
         {
@@ -61,6 +63,22 @@ public static class FileOwnership
         finally
         {
             _ = (Libc.setfsuid(user), Libc.setfsgid(group));
+            ReplaceThreadGroups(groups);
+        }
+    }
+
+    /// <summary>Makes the system calls directly, because the C library would change the supplementary groups of every thread.</summary>
+    /// <returns>The previous groups.</returns>
+    private static unsafe uint[] ReplaceThreadGroups(uint[] groups)
+    {
+        nint getGroups = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 115 : 158;
+        uint[] previous = new uint[Libc.syscall(getGroups, 0, 0, 0, 0, 0, 0)];
+        fixed (uint* from = previous, to = groups)
+        {
+            return previous.Length + groups.Length == 0 || (Libc.syscall(getGroups, previous.Length, (nint)from, 0, 0, 0, 0) >= 0
+                && Libc.syscall(getGroups + 1, groups.Length, (nint)to, 0, 0, 0, 0) == 0)
+                ? previous
+                : throw new IOException($"cannot drop the supplementary groups: {Marshal.GetLastPInvokeErrorMessage()}");
         }
     }
 }

@@ -18,6 +18,7 @@ public sealed class LibvirtTests
         Assert.Equal(
             [("vms/db", false, false), ("vms/gfs", false, true), ("vms/db@s", true, false)],
             Libvirt.ParseDisks(domain).Select(static d => (d.Volume, d.Options.IsReadOnly, d.Options.IsShared)));
+        Assert.All(Libvirt.ParseDisks(domain), static d => Assert.Equal(Volume.Id[..20], d.Options.ExpectedId));
     }
 
     [Fact]

@@ -147,6 +147,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
 
         await Cluster.CairnAsync("backup", "create", _name, Volume);
         await WaitForAsync(_name, "standby, lag");
+        Assert.Contains("cairn-mirror-", await Cluster.CairnAsync("backup", "status"));
         await Cluster.CairnAsync("volume", "demote", Volume);
         using Process service = StartService();
         try
@@ -166,13 +167,19 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_backup_after_a_move_is_still_incremental()
+    public async Task A_move_needs_room_and_takes_the_backup_chain_and_the_services_access_along()
     {
         await Cluster.CreatePoolAsync(_name, pgs: 4);
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
         await CreateAsync();
-        await Cluster.CairnAsync("volume", "move", Volume, _name, "--force");
+        await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "daily=1", "--from", Volume);
+        await Cluster.CairnAsync("pool", "set", _name, "quota_max_bytes", "4M");
+        ErrorAssert.Printed(ErrorCode.QuotaExceeded, (await Cluster.TryCairnAsync("volume", "move", Volume, _name)).Error);
+        await Cluster.CairnAsync("pool", "set", _name, "quota_max_bytes", "1G");
+        await Cluster.CairnAsync("volume", "move", Volume, _name);
+        await Cluster.CairnAsync("backup", "policy", "rm", _name);
 
+        Assert.Contains($"volumes-backup pool={_name}", await Cluster.CairnAsync("auth", "get", "client.cairn-backup"));
         Assert.Contains("incremental backup", await Cluster.CairnAsync("backup", "create", _name, $"{_name}/{_name}"));
         Assert.Contains("2 of 2 backups", await Cluster.CairnAsync("backup", "verify", _name));
     }

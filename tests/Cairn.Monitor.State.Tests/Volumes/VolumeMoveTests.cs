@@ -62,6 +62,7 @@ public sealed class VolumeMoveTests
         [
             _world.Snapshot("a", "other", service), _world.RemoveSnapshot("a", "monday", service), _world.Remove("a", service),
             _world.RemoveSnapshot("a", $"{_world.GetSnapshotIds(_world["a"])[0]}", service), _world.Open("a", service),
+            _world.Snapshot("a", "cairn-mirror-1", service),
         ];
         Assert.All(refused, static result => ResultAssert.Is(ErrorCode.PermissionDenied, result));
     }

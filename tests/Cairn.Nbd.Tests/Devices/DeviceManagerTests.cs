@@ -268,6 +268,14 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_guest_does_not_get_another_volume_that_has_taken_its_disks_name()
+    {
+        (DeviceManager devices, Guest guest) = (Start(_cluster!), new("a", ExpectedId: "ffff"));
+        ErrorAssert.Is(ErrorCode.VolumeNotFound, await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, guest, true)));
+        await AttachAsync(devices, guest with { ExpectedId = _volume!.Info.Id[..20] });
+    }
+
+    [Fact]
     public async Task A_read_only_device_stays_until_its_last_guest_has_stopped()
     {
         DeviceManager devices = Start(_cluster!);

@@ -5,6 +5,7 @@ using Cairn.Admin.Pools;
 using Cairn.Backups;
 using Cairn.Client;
 using Cairn.Maps.Auth;
+using Cairn.Volumes;
 
 namespace Cairn.Admin.Volumes;
 
@@ -59,10 +60,8 @@ public sealed class BackupAdmin
     /// <param name="tlsDirectory">The directory for the certificate, or null for the configured one.</param>
     public async Task<IssuedCertificate> SetUpAsync(string? tlsDirectory = null, CancellationToken cancellationToken = default)
     {
-        var used = await (await OpenAsync(create: true, cancellationToken)).ListPoolsAsync(cancellationToken);
-        Maps.OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        await GrantAsync(
-            [.. from u in used where map.Pools.ContainsKey(u.Pool) select (map.Pools[u.Pool].Name, u.IsMirrored)], cancellationToken);
+        BackupCatalog catalog = await OpenAsync(create: true, cancellationToken);
+        await GrantAsync([.. await catalog.ListPoolsAsync(cancellationToken)], cancellationToken);
         return await new AuthAdmin(_monitors).IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
     }
 
@@ -83,6 +82,31 @@ public sealed class BackupAdmin
         PoolContext pool = await OpenPoolAsync(create: false, cancellationToken);
         return await new BackupScheduler(await _monitors.GetClientAsync(cancellationToken), pool, _monitors.Time)
             .GetStatusAsync(cancellationToken);
+    }
+
+    /// <summary>Gives the service access to a volume's new pool if a policy needs it, and reports the policies it has left.</summary>
+    internal async Task FollowMoveAsync(VolumeInfo before, VolumeInfo after, CancellationToken token)
+    {
+        try
+        {
+            BackupCatalog catalog = await OpenAsync(create: false, token);
+            foreach (BackupPolicy policy in (await catalog.ListPoliciesAsync(token))
+                .Where(p => p.Sources.Contains(before.Pool) && !p.Sources.Contains(after.Pool) && p.Labels.All(after.Labels.Contains)))
+            {
+                _monitors.Notify($"backup policy '{policy.Name}' selects pool '{before.Pool}', so add --from {after} to keep it backed up");
+            }
+
+            await ((await catalog.ListPoolsAsync(token)).Where(p => p.Pool == after.Pool).ToArray() is [_, ..] needed
+                ? GrantAsync(needed, token)
+                : Task.CompletedTask);
+        }
+        catch (Exception e) when (e is AdminException or CairnException)
+        {
+            if (e is not AdminException { Reason: ErrorCode.NotFound })
+            {
+                _monitors.Notify($"cannot check the backup policies; if one names the volume, run 'cairn backup setup': {e.Message}");
+            }
+        }
     }
 
     private async Task<PoolContext> OpenPoolAsync(bool create, CancellationToken token)

@@ -19,11 +19,11 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
     private const string DevicePrefix = "/dev/cairn/";
     private const int NbdPort = 10809;
 
-    /// <summary>The length of a virtio disk's serial number.</summary>
+    /// <summary>The length of a virtio disk's serial number. It also ties the disk to its volume, whose name may be reused.</summary>
     private const int SerialLength = 20;
 
     /// <summary>A migration that fails after it has been announced is not reported, so the announcement has to expire.</summary>
-    private static readonly TimeSpan AnnouncementLifetime = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan AnnouncementLifetime = TimeSpan.FromSeconds(10);
 
     /// <summary>Returns the <c>disk</c> element for a volume or a snapshot.</summary>
     /// <param name="target">The disk's name in the guest, such as vda for virtio or sda for SCSI.</param>
@@ -60,9 +60,11 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
                 .. from disk in XElement.Parse(domain).Elements("devices").Elements("disk")
                    let path = (string?)disk.Element("source")?.Attribute("dev")
                    where path?.StartsWith(DevicePrefix, StringComparison.Ordinal) == true
+                   let serial = (string?)disk.Element("serial")
                    let options = new VolumeAttachOptions
                    {
                        IsReadOnly = disk.Element("readonly") is not null, IsShared = disk.Element("shareable") is not null,
+                       ExpectedId = serial?.Length == SerialLength && serial.All(char.IsAsciiHexDigitLower) ? serial : null,
                    }
                    select options.IsReadOnly || (string?)disk.Element("driver")?.Attribute("cache") is "none" or "directsync"
                        ? (path![DevicePrefix.Length..], options)

@@ -1,5 +1,6 @@
 using Cairn.Admin.Connection;
 using Cairn.Admin.Files;
+using Cairn.Admin.Status;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
@@ -210,16 +211,29 @@ public sealed class VolumeAdmin
     }
 
     /// <summary>Moves a volume to another pool. See <see cref="VolumePool.MoveAsync"/>.</summary>
-    /// <exception cref="AdminException">Kubernetes refers to the volume by its pool and ID, which a move changes.</exception>
+    /// <exception cref="AdminException">The volume does not fit, or Kubernetes refers to it by its pool and ID.</exception>
     public async Task<VolumeInfo> MoveAsync(
         VolumePath from, VolumePath to, bool force, TransferCounter count, CancellationToken cancellationToken = default)
     {
-        VolumePool volumes = await OpenPoolAsync(from.Pool, cancellationToken);
-        VolumeInfo volume = await volumes.GetAsync(from.Name, cancellationToken);
+        VolumePool destination = await OpenPoolAsync(to.Pool, cancellationToken);
+        VolumeReport source = await GetAsync(from, countSpace: true, cancellationToken);
+        long needed = (source.AllocatedBytes ?? 0) + source.Snapshots!.Sum(static s => s.ExclusiveBytes ?? 0);
+        long available = await GetAvailableBytesAsync(to.Pool, cancellationToken);
+        if (source.Volume.Labels.ContainsKey("csi/request") || (needed > available && from.Pool != to.Pool))
+        {
+            throw needed > available
+                ? new AdminException(
+                    ErrorCode.QuotaExceeded,
+                    $"cannot move volume {from}: it needs {UnitFormatter.FormatBytes(needed)}, but pool '{to.Pool}' has room for "
+                    + $"{UnitFormatter.FormatBytes(available)}; raise its quota, add disks, or remove what an interrupted move has left")
+                : new AdminException(ErrorCode.VolumeInUse, $"cannot move volume {from}: Kubernetes manages it; clone its claim instead");
+        }
+
         VolumeMoveOptions options = new() { NewName = to.Name, Force = force, Progress = count, Notices = new NoticeForwarder(_monitors) };
-        return volume.Labels.ContainsKey("csi/request")
-            ? throw new AdminException(ErrorCode.VolumeInUse, $"cannot move volume {from}: Kubernetes manages it; clone its claim instead")
-            : await volumes.MoveAsync(volume, await OpenPoolAsync(to.Pool, cancellationToken), options, cancellationToken);
+        VolumeInfo moved =
+            await (await OpenPoolAsync(from.Pool, cancellationToken)).MoveAsync(source.Volume, destination, options, cancellationToken);
+        await new BackupAdmin(_monitors).FollowMoveAsync(source.Volume, moved, cancellationToken);
+        return moved;
     }
 
     private static string? GetPoolProblem(OsdMap map, string name)
@@ -240,6 +254,26 @@ public sealed class VolumeAdmin
         return await volume.MapAsync(0, volume.Size, cancellationToken)
             .AggregateAsync(0L, static (sum, extent) => sum + (extent.IsData ? extent.Length : 0), cancellationToken)
             .AsTask().WaitAsync(cancellationToken);
+    }
+
+    /// <summary>The OSDs enforce a quota only after a delay, in which a move could complete and then block its clients.</summary>
+    private async Task<long> GetAvailableBytesAsync(string pool, CancellationToken cancellationToken)
+    {
+        ulong quota = (await _monitors.GetClientAsync(cancellationToken)).Map.FindPool(pool)?.QuotaMaxBytes ?? 0;
+        (ulong used, ulong available) = (0, long.MaxValue);
+        try
+        {
+            SpaceUsage space = await new ClusterAdmin(_monitors).GetSpaceUsageAsync(cancellationToken);
+            (used, available) = space.Pools.FirstOrDefault(p => p.Name == pool) is { } usage
+                ? (usage.Bytes, usage.AvailableBytes)
+                : (used, available);
+        }
+        catch (AdminException e) when (e.Reason == ErrorCode.PermissionDenied)
+        {
+            _monitors.Notify($"cannot check the free space of pool '{pool}': {e.Message}");
+        }
+
+        return (long)(quota == 0 ? available : Math.Min(available, quota - Math.Min(quota, used)));
     }
 
     /// <returns>Null if counting failed or timed out. Everything else is worth reporting without it.</returns>

@@ -174,14 +174,15 @@ internal static class VolumeCommands
             Evict("Demote the volume even if it is open."),
             (cli, path, force) => ChangeAsync(cli, path, pool => pool.Mirrors.DemoteAsync(path.Name, force, cli.Token), static v =>
                 v.MirrorRole != MirrorRole.Demoted ? $"volume {v} is already a standby"
-                : $"demoted volume {v}; the other copy can be promoted after the next backup, which 'cairn backup create' starts now")),
+                : $"demoted volume {v}; the other copy can be promoted after the next backup, by policy or by 'cairn backup create' "
+                    + "in the cluster that has the target")),
         Define(
             "promote",
             "Make a copy of a mirrored volume the primary one, which can be written. The other copy must have been demoted and backed up.",
             Volume, Force("Promote a standby without its other copy, whose changes since the last backup it then lacks."),
-            (cli, path, force) => ChangeAsync(cli, path, pool => pool.Mirrors.PromoteAsync(path.Name, force, cli.Token), static v =>
+            (cli, path, force) => ChangeAsync(cli, path, pool => pool.Mirrors.PromoteAsync(path.Name, force, cli.Token), v =>
                 $"promoted volume {v}"
-                + (v.Synchronized is { } at ? $", which last received the state of {FormatTimestamp(at.ToUnixTimeMilliseconds())}" : ""))),
+                + (force && v.Synchronized is { } at ? $", last backed up at {FormatTimestamp(at.ToUnixTimeMilliseconds())}" : ""))),
         Define(
             "unmirror", "Stop mirroring a primary volume, and remove its mirror snapshots. The other copy is not removed.", Volume,
             (cli, path) => ChangeAsync(cli, path, pool => pool.Mirrors.DisableAsync(path.Name, cli.Token), static v =>

@@ -128,6 +128,8 @@ internal sealed record SnapshotView(string Volume, string Name, long Number, lon
         [
             s.Label, s.Number, FormatTimestamp(s.CreatedUnixMs), FormatBytes(s.Size), .. s.Held is { } held ? [FormatBytes(held)]
                 : (string[])[],
-            s.Clones > 0 ? $"used by {s.Clones} clone(s)" : !s.Scheduled ? "manual" : s.DiffBase ? "base of the next diff" : "scheduled",
+            s.Clones > 0 ? $"used by {s.Clones} clone(s)"
+                : s.Name.Split('-') is ["cairn", "backup" or "mirror", _, ..] ? "needed by backups"
+                : !s.Scheduled ? "manual" : s.DiffBase ? "base of the next diff" : "scheduled",
         ]);
 }

@@ -70,7 +70,10 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
         copy.Snapshots.IntersectBy(other.Snapshots.Select(static s => s.Name), static s => s.Name).LastOrDefault()
         ?? throw new VolumeException(
             ErrorCode.DiffMismatch,
-            $"{Describe(copy)} and {Describe(other)} have no snapshot in common; to start over, remove the copy that is not primary");
+            $"{Describe(copy)} and {Describe(other)} have no snapshot in common; to start over, "
+            + (new[] { copy, other }.FirstOrDefault(static c => c.Role == VolumeMirrorRole.Standby) is { } standby
+                ? $"remove the standby, {Describe(standby)}"
+                : "promote and unmirror both, and rename the one that you give up"));
 
     private static VolumeException CreateDivergence(MirrorCopy copy, MirrorCopy other) => new(
         ErrorCode.VolumeSplitBrain,
@@ -184,7 +187,7 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
         }
     }
 
-    private Task<RunningJob> BeginImportAsync(MirrorCopy source, MirrorCopy? destination, VolumeSnapshot snapshot)
+    private async Task<RunningJob> BeginImportAsync(MirrorCopy source, MirrorCopy? destination, VolumeSnapshot snapshot)
     {
         (string id, VolumeInfo volume) = (source.State.Id, snapshot.Volume);
         VolumeCommand command = destination is null
@@ -201,7 +204,16 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
                 BeginJob = new() { Kind = VolumeJobKind.ImportDiff, Size = (ulong)volume.Size, NewSnapshot = snapshot.Name, MirrorId = id },
                 Snapshot = FindBase(destination, source).Name,
             };
-        return destination?.Pool.BeginJobAsync(destination.Info, command, token) ?? remotePool.BeginJobAsync(volume.Name, command, token);
+        try
+        {
+            return await (destination?.Pool.BeginJobAsync(destination.Info, command, token)
+                ?? remotePool.BeginJobAsync(volume.Name, command, token)).NoContext();
+        }
+        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInUse && destination is not null)
+        {
+            string advice = $"see 'cairn volume status {destination.Info}' there, and read a snapshot instead";
+            throw new VolumeException(e.Reason, $"the standby, {Describe(destination)}, is in use; {advice}", e);
+        }
     }
 
     private async Task VerifyAsync(RunningJob job, MirrorCopy destination, MirrorCopy source)

@@ -60,7 +60,8 @@ internal sealed class VolumeMover(
 
     /// <summary>Whether the move can continue once a client has finished, or an administrator has acted.</summary>
     private static bool IsObstacle(VolumeException error) => error.Reason is ErrorCode.VolumeInUse or ErrorCode.VolumeHasClones
-        or ErrorCode.VolumeIncomplete or ErrorCode.VolumeRestoring or ErrorCode.ConcurrentChange or ErrorCode.VolumeExists;
+        or ErrorCode.VolumeIncomplete or ErrorCode.VolumeRestoring or ErrorCode.ConcurrentChange or ErrorCode.VolumeExists
+        or ErrorCode.QuotaExceeded;
 
     private async Task<VolumeInfo> RunAsync()
     {

@@ -133,8 +133,10 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     }
 
     /// <summary>Whether the profile volumes-backup allows the caller to create and remove a snapshot with this name.</summary>
+    /// <remarks>A mirror's base is found by name. Replacing it would hide changes, so that also requires write access.</remarks>
     public bool IsBackupSnapshot(VolumeTarget target, string name) => _caps.CanBackUp(GetPoolName(target.Pool), target.Id)
-        && name.Split('-') is ["cairn", "backup" or "mirror", _, ..];
+        && name.Split('-') is ["cairn", var kind, _, ..]
+        && (kind == "backup" || (kind == "mirror" && Allows(VolumeAccess.Use, target.Pool, target.Id)));
 
     /// <param name="label">The snapshot's name, or its ID in decimal.</param>
     public ulong FindSnapshot(CatalogVolume volume, string label)

@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
@@ -48,7 +49,9 @@ internal static class VolumeMoveHandler
         VolumeCommandHandler.RequireUnusedName(editor, pool, name);
 
         // These include the certificates of NBD clients, and the hosts to which a virtual machine may migrate.
-        RequireAccess(editor, source, pool, command.Force ? [] : editor.Map.Auth.Keys, ", or use --force if they do not need it");
+        // The backup service is given access afterward, if a policy needs that.
+        IEnumerable<string> clients = editor.Map.Auth.Keys.Where(client => !command.Force && client != ClientCaps.BackupService);
+        RequireAccess(editor, source, pool, clients, ", or use --force if they do not need it");
 
         VolumeCommand import = new()
         {
@@ -193,6 +196,9 @@ internal static class VolumeMoveHandler
         VolumeRefusedException.ThrowIf(source.Record.Job is null ? null : editor.DescribeJob(source), ErrorCode.VolumeIncomplete);
         editor.RequireNoClones([.. editor.GetSnapshots(source).All.Select(s => (source.Key, s.Id))], action);
         editor.RequireUnpublished(source, force: false, action);
+        VolumeRefusedException.ThrowIf(
+            editor.Map.Pools[pool].Flags.HasFlag(PoolFlags.Full) ? $"cannot {action}: pool '{editor.GetPoolName(pool)}' is full" : null,
+            ErrorCode.QuotaExceeded);
         VolumeHandle[] users = [.. editor.GetUsers(source).Where(static h => h.Snapshot == 0)];
         VolumeHandle[] outdated = [.. users.Where(static h => !h.Client.FollowsMoves)];
         VolumeHandle[] readers = [.. source.LiveHandles.Where(h => h.Snapshot != 0 && openSnapshots(h))];

@@ -293,6 +293,7 @@ public sealed class VolumeService
     private VolumeDescription Describe(CatalogView view, CatalogVolume volume, Func<SnapshotRecord, bool>? includeSnapshot)
     {
         VolumeDescription description = view.Describe(volume, includeSnapshot);
+        description.Purging = view.Catalog.Moves.ContainsKey(volume.Key);
         description.WaitReason = volume.LiveHandles
             .Select(h => _sessions.GetValueOrDefault(VolumeSession.Of(h)).Waits?.GetValueOrDefault(volume.Key))
             .FirstOrDefault(static reason => reason is not null) ?? "";

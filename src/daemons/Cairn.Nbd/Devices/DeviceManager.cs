@@ -120,7 +120,9 @@ internal sealed class DeviceManager(
             && (volume.Length == 0 || d.Backend.Volume == volume) && markers.Guests.Get(d.Number).Contains(guest);
         if (!ListKernelDevices().Any(IsUsed))
         {
-            _ = volume.Length == 0 ? 0 : throw new AttachException(ErrorCode.VolumeNotAttached, $"{volume} is not attached for {guest}");
+            _ = volume.Length == 0 ? 0 : throw new AttachException(
+                ErrorCode.VolumeNotAttached,
+                $"volume {volume} is not attached for {guest} under that name; see 'cairn volume attached'");
             return;
         }
 
@@ -266,6 +268,14 @@ internal sealed class DeviceManager(
             throw new AttachException(
                 ErrorCode.InvalidName,
                 $"cannot attach {volume}: '{backend.Volume}' is not a valid path in /dev/cairn; rename the pool or the volume");
+        }
+
+        if (guest is not null && !backend.Id.StartsWith(guest.ExpectedId, StringComparison.Ordinal))
+        {
+            throw new AttachException(
+                ErrorCode.VolumeNotFound,
+                $"{volume} is not the volume that {guest.Name} was defined with; its own may have been moved or renamed. To use this one, "
+                + $"replace the disk with the output of 'cairn vm disk {backend.Volume}', and restart {guest.Name}");
         }
 
         await _resuming.GetValueOrDefault(backend.Key, Task.CompletedTask).WaitAsync(cancellationToken).ConfigureAwait(false);
@@ -442,4 +452,5 @@ internal sealed record DeviceStatus(int Number, DeviceBackendId Backend, string 
 
 /// <summary>A virtual machine for which a volume is attached.</summary>
 /// <param name="IsIncoming">Whether it is migrating to this host.</param>
-internal sealed record Guest(string Name, bool IsIncoming = false);
+/// <param name="ExpectedId">The start of the ID with which its volume was created.</param>
+internal sealed record Guest(string Name, bool IsIncoming = false, string ExpectedId = "");

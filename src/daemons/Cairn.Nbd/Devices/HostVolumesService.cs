@@ -13,7 +13,7 @@ internal sealed partial class HostVolumesService(DeviceManager devices, TimeProv
     public override Task<AttachedVolume> Attach(AttachRequest request, ServerCallContext context) => TranslateErrorsAsync(
         async () => ToWire(await devices.AttachAsync(
             request.Volume, request.ReadOnly, request.TakeOver, context.CancellationToken,
-            request.Vm.Length > 0 ? new Guest(request.Vm, request.Incoming) : null)));
+            request.Vm.Length > 0 ? new Guest(request.Vm, request.Incoming, request.ExpectedId) : null)));
 
     public override Task<DetachReply> Detach(DetachRequest request, ServerCallContext context) => TranslateErrorsAsync(async () =>
     {
