@@ -158,11 +158,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         GetTarget(await ReadAsync(token), target);
         await using IObjectLock held = await pool.LockAsync(Locks, GetLock(target, volume), token);
         IReadOnlyList<BackupResult> results = [];
-        StatusRecord status = new() { SuccessUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds() };
         await RunAsync(target, volume, "", retention: [], isFull, progress, completed => results = completed, token);
 
         // A standby has one state, whoever has updated it. The service removes the records of policies that do not select the volume.
-        status.Backup = results[^1].Backup.Id;
+        StatusRecord status = new() { Backup = results[^1].Backup.Id, SuccessUnixMs = results[^1].Backup.Record!.CreatedUnixMs };
         KeyValuePair<string, ReadOnlyMemory<byte>>[] records =
         [
             .. (await ReadAsync(token)).Policies.Values.Where(p => p.Target == target && results[^1].Standby != "")

@@ -29,8 +29,8 @@ internal sealed class BackupSchedule
             && (status.Failures == 0 || Math.Abs(nowMs - status.FailureUnixMs) >= pauseMs);
     }
 
-    /// <param name="sinceMs">The time of the last backup, or since which one has been expected.</param>
-    public bool IsLate(long sinceMs, long nowMs) => nowMs - sinceMs > (2 * ShortestPeriodMs) + GraceMs;
+    /// <param name="sinceMs">The time of the last backup, or since which one has been expected. One in the future is wrong.</param>
+    public bool IsLate(long sinceMs, long nowMs) => Math.Abs(nowMs - sinceMs) > (2 * ShortestPeriodMs) + GraceMs;
 
     /// <summary>Returns the backups that no rule retains. The newest is always kept, and none is removed for its age alone.</summary>
     /// <param name="backups">Oldest first.</param>

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Cairn.Linux;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Volumes.Freezing;
@@ -156,8 +157,10 @@ public sealed class VolumeAttacher(string? controlSocket = null)
     {
         try
         {
-            return char.IsAsciiDigit(process.Name[0])
-                && new DirectoryInfo($"{process.FullName}/fd").EnumerateFileSystemInfos().Any(file => file.LinkTarget == device);
+            // Other files are not examined, because their file systems may hang.
+            return char.IsAsciiDigit(process.Name[0]) && new DirectoryInfo($"{process.FullName}/fd").EnumerateFileSystemInfos().Any(
+                file => file.LinkTarget?.Contains("/dev/", StringComparison.Ordinal) == true
+                    && FileStatus.GetBlockDevice(file.FullName) is { } number && number == FileStatus.GetBlockDevice(device));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -107,6 +107,12 @@ public sealed record VolumeMoveOptions
     /// <summary>Whether to proceed even if clients that do not have the volume open would lose access to it.</summary>
     public bool Force { get; init; }
 
+    /// <summary>
+    /// How long to wait after the first round. The cluster notices an exceeded quota only after its next statistics, and the volume's
+    /// clients would block if the move completed before that.
+    /// </summary>
+    public TimeSpan QuotaDelay { get; init; }
+
     /// <summary>Receives the number of bytes copied.</summary>
     public IProgress<long>? Progress { get; init; }
 

@@ -40,6 +40,15 @@ public struct FileStatus
         return Libc.statx(WorkingDirectory, path, NoFollow, WantType, out FileStatus status) == 0 && (status.Mode & TypeMask) == SocketType;
     }
 
+    /// <summary>Returns the number of the block device that a path leads to, or null if it leads to none.</summary>
+    public static (uint Major, uint Minor)? GetBlockDevice(string path)
+    {
+        const int WorkingDirectory = -100, WantType = 1, TypeMask = 0xF000, BlockType = 0x6000;
+        return Libc.statx(WorkingDirectory, path, 0, WantType, out FileStatus status) == 0 && (status.Mode & TypeMask) == BlockType
+            ? (status.RdevMajor, status.RdevMinor)
+            : null;
+    }
+
     /// <summary>Whether both paths lead to the same existing file. Symbolic links are followed.</summary>
     public static bool IsSameFile(string path, string otherPath)
     {

@@ -120,6 +120,17 @@ public sealed class MoveTests
         AssertBytes(Bytes(7, 4 * ObjectSize), await ReadAsync(fast, "c"));
     });
 
+    [Fact]
+    public void A_move_does_not_complete_within_the_time_that_a_quota_takes_to_be_enforced() => Simulate(async world =>
+    {
+        VolumePool fast = await world.AddPoolAsync("fast");
+        await world.CreateFilledAsync(1, 2);
+        Task moving = world.Pool.MoveAsync("v", fast, new() { QuotaDelay = TimeSpan.FromSeconds(12) });
+        await world.DelayAsync(11);
+        Assert.False(moving.IsCompleted);
+        await moving;
+    });
+
     /// <summary>Odd seeds have two hosts that share the volume, and check each other's writes. Even seeds start with a clone.</summary>
     [Theory]
     [MemberData(nameof(Seeds))]

@@ -17,6 +17,9 @@ public sealed class VolumeAdmin
     private static readonly TimeSpan OutageTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan UsageTimeout = TimeSpan.FromSeconds(30);
 
+    /// <summary>Longer than the largest osd_mon_report_interval.</summary>
+    private static readonly TimeSpan QuotaDelay = TimeSpan.FromSeconds(12);
+
     private readonly MonitorConnection _monitors;
 
     internal VolumeAdmin(MonitorConnection monitors) => _monitors = monitors;
@@ -218,7 +221,8 @@ public sealed class VolumeAdmin
         VolumePool destination = await OpenPoolAsync(to.Pool, cancellationToken);
         VolumeReport source = await GetAsync(from, countSpace: true, cancellationToken);
         long needed = (source.AllocatedBytes ?? 0) + source.Snapshots!.Sum(static s => s.ExclusiveBytes ?? 0);
-        long available = await GetAvailableBytesAsync(to.Pool, cancellationToken);
+        ulong quota = (await _monitors.GetClientAsync(cancellationToken)).Map.FindPool(to.Pool)?.QuotaMaxBytes ?? 0;
+        long available = await GetAvailableBytesAsync(to.Pool, quota, cancellationToken);
         if (source.Volume.Labels.ContainsKey("csi/request") || (needed > available && from.Pool != to.Pool))
         {
             throw needed > available
@@ -229,7 +233,11 @@ public sealed class VolumeAdmin
                 : new AdminException(ErrorCode.VolumeInUse, $"cannot move volume {from}: Kubernetes manages it; clone its claim instead");
         }
 
-        VolumeMoveOptions options = new() { NewName = to.Name, Force = force, Progress = count, Notices = new NoticeForwarder(_monitors) };
+        VolumeMoveOptions options = new()
+        {
+            NewName = to.Name, Force = force, Progress = count, Notices = new NoticeForwarder(_monitors),
+            QuotaDelay = quota > 0 ? QuotaDelay : TimeSpan.Zero,
+        };
         VolumeInfo moved =
             await (await OpenPoolAsync(from.Pool, cancellationToken)).MoveAsync(source.Volume, destination, options, cancellationToken);
         await new BackupAdmin(_monitors).FollowMoveAsync(source.Volume, moved, cancellationToken);
@@ -256,15 +264,14 @@ public sealed class VolumeAdmin
             .AsTask().WaitAsync(cancellationToken);
     }
 
-    /// <summary>The OSDs enforce a quota only after a delay, in which a move could complete and then block its clients.</summary>
-    private async Task<long> GetAvailableBytesAsync(string pool, CancellationToken cancellationToken)
+    /// <summary>The free space is reported as 0 while it is unknown. A pool that is really full makes the move wait.</summary>
+    private async Task<long> GetAvailableBytesAsync(string pool, ulong quota, CancellationToken cancellationToken)
     {
-        ulong quota = (await _monitors.GetClientAsync(cancellationToken)).Map.FindPool(pool)?.QuotaMaxBytes ?? 0;
         (ulong used, ulong available) = (0, long.MaxValue);
         try
         {
             SpaceUsage space = await new ClusterAdmin(_monitors).GetSpaceUsageAsync(cancellationToken);
-            (used, available) = space.Pools.FirstOrDefault(p => p.Name == pool) is { } usage
+            (used, available) = space.Pools.FirstOrDefault(p => p.Name == pool) is { AvailableBytes: > 0 } usage
                 ? (usage.Bytes, usage.AvailableBytes)
                 : (used, available);
         }

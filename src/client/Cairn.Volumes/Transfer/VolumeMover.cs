@@ -26,6 +26,7 @@ internal sealed class VolumeMover(
     private readonly VolumeCopier _copier = new(options.Progress);
     private VolumeMovePace _pace = new();
     private string _notice = "";
+    private bool _wasBlocked;
 
     /// <summary>The snapshot that the copy equals. It is open, so that it cannot be removed.</summary>
     private Volume? _copied;
@@ -65,13 +66,20 @@ internal sealed class VolumeMover(
 
     private async Task<VolumeInfo> RunAsync()
     {
-        for (TimeSpan previous = TimeSpan.MaxValue; ;)
+        for (TimeSpan previous = TimeSpan.MaxValue, quotaDelay = options.QuotaDelay; ;)
         {
             try
             {
                 (long extents, long bytes, TimeSpan took) = await CatchUpAsync().NoContext();
-                bool isConverging = took < previous * 0.7;
-                previous = took;
+                bool isConverging = took < previous * 0.7 || _wasBlocked;
+                (previous, _wasBlocked) = (took, false);
+                if (quotaDelay > TimeSpan.Zero)
+                {
+                    await Task.Delay(quotaDelay, _time, token).NoContext();
+                    (previous, quotaDelay) = (TimeSpan.MaxValue, TimeSpan.Zero);
+                    continue;
+                }
+
                 if ((took < ShortRound || (took < LongRound && !isConverging)) && await TrySwitchAsync().NoContext() is { } moved)
                 {
                     return moved;
@@ -150,7 +158,17 @@ internal sealed class VolumeMover(
                 await copy.RefreshAsync(token).NoContext();
             }
 
-            return await _copier.CopyAsync(snapshot, previous?.Info.SnapshotId, copy, token).NoContext();
+            Task<(long, long)> copying = _copier.CopyAsync(snapshot, previous?.Info.SnapshotId, copy, token);
+            while (await Task.WhenAny(copying, Task.Delay(RetryDelay, _time, CancellationToken.None)).NoContext() != copying)
+            {
+                if ((copy.WaitReason ?? snapshot.WaitReason) is { } reason)
+                {
+                    _wasBlocked = true;
+                    Notify($"waiting: {reason}");
+                }
+            }
+
+            return await copying.NoContext();
         }
         catch (VolumeException e) when (IsObstacle(e))
         {
