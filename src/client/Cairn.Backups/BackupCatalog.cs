@@ -160,7 +160,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         IReadOnlyList<BackupResult> results = [];
         await RunAsync(target, volume, "", retention: [], isFull, progress, completed => results = completed, token);
 
-        // A standby has one state, whoever has updated it. The service removes the records of policies that do not select the volume.
+        // A standby has the same state for all policies. The service removes the records of policies that do not select the volume.
         StatusRecord status = new() { Backup = results[^1].Backup.Id, SuccessUnixMs = results[^1].Backup.Record!.CreatedUnixMs };
         KeyValuePair<string, ReadOnlyMemory<byte>>[] records =
         [

@@ -38,8 +38,10 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
     {
         List<BackupInfo> backups = [.. await chain.ListAsync(token)];
         IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
-        bool HasSnapshot(BackupInfo backup) => snapshots.Any(s => IsSnapshotFor(target, s) && s.Name == backup.Snapshot
-            && s.Created.ToUnixTimeMilliseconds() == backup.Record!.CreatedUnixMs);
+
+        // A move gives the volume and its snapshots new IDs, but keeps their times.
+        bool HasSnapshot(BackupInfo backup) => backup.Record is { } record && snapshots.Any(s => s.Name == record.Snapshot
+            && (record.VolumeId == volume.Id ? s.Id == record.SnapshotId : s.Created == backup.Created));
         BackupInfo? newest = backups.LastOrDefault(backup => backup.IsComplete && HasSnapshot(backup));
         BackupInfo[] unfinished = GetUnfinished(backups);
         BackupInfo? resumable = unfinished is [.., var last] && !isFull && HasSnapshot(last)
@@ -65,7 +67,7 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
             await pool.Snapshots.CreateAsync(volume, GetPrefix(target) + RandomNumberGenerator.GetHexString(8, lowercase: true), token);
         StartRecord start = new()
         {
-            Pool = volume.Pool, Volume = volume.Name, VolumeId = volume.OriginalId, Size = snapshot.Volume.Size,
+            Pool = volume.Pool, Volume = volume.Name, VolumeId = volume.Id, Size = snapshot.Volume.Size,
             ObjectSize = volume.ObjectSize, SnapshotId = snapshot.Id, Snapshot = snapshot.Name,
             CreatedUnixMs = snapshot.Created.ToUnixTimeMilliseconds(), Policy = policy, Parent = isFull ? "" : newest?.Name ?? "",
         };
