@@ -82,6 +82,27 @@ public sealed class MoveTests
         AssertBytes(Bytes(1, 2 * ObjectSize), await ReadAsync(fast));
     });
 
+    /// <summary>The other writer leaves no trace in the map, so only the monitors can notice it.</summary>
+    [Fact]
+    public void A_suspended_writer_that_missed_a_takeover_and_a_release_does_not_resume() => Simulate(async world =>
+    {
+        await world.AddPoolAsync("fast");
+        await world.CreateFilledAsync(1, 2);
+        VolumeProcess host = await world.AddHostAsync("host");
+        Volume volume = await host.Pool.OpenAsync("v");
+        await WriteAsync(volume, 0, 1);
+        VolumeProcess mover = await StartMoveAsync(world, "data", "fast");
+        await world.UntilAsync(() => IsPaused(world));
+        mover.Process.Kill();
+        await world.DelayAsync(1);
+        world.BlockMonitors(host.Process);
+        await world.DelayAsync(10);
+        await world.FillAsync(2);
+        world.UnblockAll();
+
+        await FailsAsync(ErrorCode.VolumeFenced, WriteAsync(volume, 0, 9));
+    });
+
     [Fact]
     public void A_move_that_is_killed_during_the_pause_lets_the_writer_continue_and_can_be_repeated() => Simulate(async world =>
     {

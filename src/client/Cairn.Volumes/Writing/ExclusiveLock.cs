@@ -340,7 +340,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 long before = AcquiredEpoch;
 
                 // The entry may be suspended, or be that of an attempt whose reply was lost.
-                await TakeOverAsync(0, state => !Lost.IsCompleted && FindOwnEntry(state)?.Epoch >= before ? null : "lost").NoContext();
+                await TakeOverAsync(0, state => !Lost.IsCompleted && FindOwnEntry(state)?.Epoch > before ? null : "lost").NoContext();
             }
             finally
             {
@@ -444,6 +444,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 client.HostName, joins, handle.Endpoint, _isShared);
             (acquire.NamespaceAcquire.OpenedVersion, acquire.NamespaceAcquire.PreservesContent) =
                 (handle.OpenedVersion, mode.HasFlag(VolumeMode.PreservesContent));
+            acquire.NamespaceAcquire.Resumes = _wasOwner;
             CommandResult result = await SubmitAsync(acquire).NoContext();
             if (result.Status == CommandStatus.Ok)
             {

@@ -41,6 +41,13 @@ internal static class NamespaceLockHandler
                 ErrorCode.VolumeInTrash, $"{NamespaceValidator.FormatName(draft.Map, id)} is in the trash; restore it first");
         }
 
+        // The epoch does not prove this: a state that has become empty is dropped, together with its generation.
+        if (command.Resumes && draft.FeatureLevel >= FeatureGates.VolumeMoves
+            && state.FindWriter(command.Entity, command.Incarnation) is null)
+        {
+            return ChangeResult.Refused(ErrorCode.VolumeFenced, "the lock has been taken over or broken");
+        }
+
         if (Volumes.VolumeLockHandler.CheckAcquire(draft, command) is { } notAllowed)
         {
             return notAllowed;
