@@ -41,14 +41,7 @@ internal static class NamespaceLockHandler
                 ErrorCode.VolumeInTrash, $"{NamespaceValidator.FormatName(draft.Map, id)} is in the trash; restore it first");
         }
 
-        // The epoch does not prove this: a state that has become empty is dropped, together with its generation.
-        if (command.Resumes && draft.FeatureLevel >= FeatureGates.VolumeMoves
-            && state.FindWriter(command.Entity, command.Incarnation) is null)
-        {
-            return ChangeResult.Refused(ErrorCode.VolumeFenced, "the lock has been taken over or broken");
-        }
-
-        if (Volumes.VolumeLockHandler.CheckAcquire(draft, command) is { } notAllowed)
+        if ((CheckResume(draft, state, command) ?? Volumes.VolumeLockHandler.CheckAcquire(draft, command)) is { } notAllowed)
         {
             return notAllowed;
         }
@@ -119,4 +112,10 @@ internal static class NamespaceLockHandler
             ? $"{command.Entity}:{command.Incarnation} does not hold the lock on {name}"
             : $"released the lock held by {writer} on {name}");
     }
+
+    /// <summary>The epoch does not show whether the writer remains, because an empty state is dropped with its generation.</summary>
+    private static ChangeResult? CheckResume(Draft draft, NamespaceState state, NamespaceAcquire command) =>
+        command.Resumes && draft.FeatureLevel >= FeatureGates.VolumeMoves && state.FindWriter(command.Entity, command.Incarnation) is null
+            ? ChangeResult.Refused(ErrorCode.VolumeFenced, "the lock has been taken over or broken")
+            : null;
 }
