@@ -7,7 +7,6 @@ using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
 using Cairn.Metrics;
-using Cairn.Security;
 using Microsoft.Extensions.Hosting.Systemd;
 using Microsoft.Extensions.Logging;
 
@@ -19,11 +18,8 @@ internal static class BackupCommandLine
     /// <summary>The monitors keep eight, of which the last counts the rest.</summary>
     private const int MaxProblems = 7;
 
-    private static readonly Option<string> Conf =
-        new("--conf") { Description = "Configuration file.", DefaultValueFactory = static _ => "/etc/cairn/cairn.conf" };
-
-    private static readonly Option<string> Tls =
-        new("--tls-dir") { Description = $"Directory with ca.crt and the key of {BackupAdmin.Client}, if not the configured one." };
+    private static readonly Option<string> Conf = ServiceCommand.CreateConfOption();
+    private static readonly Option<string> Tls = ServiceCommand.CreateTlsOption(BackupAdmin.Client);
 
     private static readonly Option<int> Concurrency =
         new("--concurrency") { Description = "Backups in progress for each target, 1 to 32.", DefaultValueFactory = static _ => 2 };
@@ -31,32 +27,8 @@ internal static class BackupCommandLine
     private static readonly Option<string> Metrics =
         new("--metrics") { Description = "Serve Prometheus metrics there.", HelpName = "ADDRESS:PORT" };
 
-    public static RootCommand Build()
-    {
-        RootCommand root = new("Carry out the cluster's backup policies.") { Conf, Tls, Concurrency, Metrics };
-        root.HelpName = "cairn-backup";
-        root.SetAction(static async (parsed, stopping) =>
-        {
-            using ILoggerFactory logging = LoggerFactory.Create(static builder => DaemonHost.AddLogging(builder, TimeProvider.System));
-            try
-            {
-                await RunAsync(parsed, logging.CreateLogger("Cairn.Backup"), TimeProvider.System, stopping);
-                return 0;
-            }
-            catch (Exception) when (stopping.IsCancellationRequested)
-            {
-                return 0;
-            }
-            catch (Exception e) when (e is IOException or ConfigException or IdentityException or UnauthorizedAccessException
-                or FormatException)
-            {
-                await parsed.InvocationConfiguration.Error.WriteLineAsync(
-                    AdminException.From(e).Reason.Format($"cairn-backup: {e.Message}"));
-                return 1;
-            }
-        });
-        return root;
-    }
+    public static RootCommand Build() => new RootCommand("Carry out the cluster's backup policies.") { Conf, Tls, Concurrency, Metrics }
+        .RunsService("cairn-backup", "Cairn.Backup", RunAsync);
 
     private static async Task RunAsync(ParseResult parsed, ILogger logger, TimeProvider time, CancellationToken stopping)
     {

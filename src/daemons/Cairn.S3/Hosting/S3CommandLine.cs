@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Net;
-using System.Net.Security;
 using System.Text;
 using Cairn.Admin;
 using Cairn.Admin.S3;
@@ -9,42 +8,38 @@ using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
 using Cairn.Metrics;
-using Cairn.Security;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.HttpOverrides;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using static Cairn.Daemons.ServiceCommand;
 
 namespace Cairn.S3.Hosting;
 
 /// <summary>The command line of <c>cairn-s3</c>.</summary>
 internal static class S3CommandLine
 {
-    private static readonly Option<string> Conf =
-        new("--conf") { Description = "Configuration file.", DefaultValueFactory = static _ => "/etc/cairn/cairn.conf" };
-    private static readonly Option<string> Tls =
-        new("--tls-dir") { Description = "Directory with ca.crt and the key of client.s3, if not the configured one." };
+    private static readonly Option<string> Conf = CreateConfOption();
+    private static readonly Option<string> Tls = CreateTlsOption(S3Admin.Client);
     private static readonly Option<IPEndPoint[]> Http =
-        CreateList("--http", "ADDRESS:PORT", "Serve HTTP there. Default without --https: 127.0.0.1:7480.", ParseEndpoint);
-    private static readonly Option<IPEndPoint[]> Https = CreateList("--https", "ADDRESS:PORT", "Serve HTTPS there.", ParseEndpoint);
+        CreateAddressOption("--http", "Serve HTTP there. Default without --https: 127.0.0.1:7480.");
+    private static readonly Option<IPEndPoint[]> Https = CreateAddressOption("--https", "Serve HTTPS there.");
     private static readonly Option<string> Certificate =
         new("--cert") { Description = "PEM file with the certificate and its chain. Changes apply without a restart." };
     private static readonly Option<string> Key =
         new("--key") { Description = "PEM file with the certificate's key, unless it is in the same file." };
     private static readonly Option<string[]> Domains =
-        CreateList("--domain", "NAME", "Treat BUCKET.NAME as a bucket.", static text => text.ToLowerInvariant());
+        CreateListOption("--domain", "NAME", "Treat BUCKET.NAME as a bucket.", static text => text.ToLowerInvariant());
 
     private static readonly Option<System.Net.IPNetwork[]> Proxies =
-        CreateList(
+        CreateListOption(
             "--trusted-proxy", "CIDR", "Believe X-Forwarded-For and X-Forwarded-Proto from this network.", System.Net.IPNetwork.Parse);
 
-    private static readonly Option<IPEndPoint[]> Metrics =
-        CreateList("--metrics", "ADDRESS:PORT", "Serve Prometheus metrics there.", ParseEndpoint);
+    private static readonly Option<IPEndPoint[]> Metrics = CreateAddressOption("--metrics", "Serve Prometheus metrics there.");
     private static readonly Option<bool> Quiet = new("--no-access-log") { Description = "Do not log each request." };
     private static readonly Option<int> Connections =
         new("--max-connections") { Description = "Limit on connections. Each can take 400 KiB.", DefaultValueFactory = static _ => 2048 };
@@ -59,7 +54,6 @@ internal static class S3CommandLine
         {
             Conf, Tls, Http, Https, Certificate, Key, Domains, Proxies, Metrics, Quiet, Connections, GarbageDelay, Day,
         };
-        root.HelpName = "cairn-s3";
         root.Validators.Add(static result =>
         {
             if (result.GetResult(Https) is null != result.GetResult(Certificate) is null)
@@ -67,26 +61,7 @@ internal static class S3CommandLine
                 result.AddError("--https and --cert must be used together.");
             }
         });
-        root.SetAction(static async (parsed, stopping) =>
-        {
-            using ILoggerFactory logging = LoggerFactory.Create(static builder => DaemonHost.AddLogging(builder, TimeProvider.System));
-            try
-            {
-                await RunAsync(parsed, logging.CreateLogger("Cairn.S3"), TimeProvider.System, stopping);
-                return 0;
-            }
-            catch (OperationCanceledException) when (stopping.IsCancellationRequested)
-            {
-                return 0;
-            }
-            catch (Exception e) when (e is IOException or ConfigException or IdentityException or UnauthorizedAccessException
-                or System.Net.Sockets.SocketException)
-            {
-                await parsed.InvocationConfiguration.Error.WriteLineAsync(AdminException.From(e).Reason.Format($"cairn-s3: {e.Message}"));
-                return 1;
-            }
-        });
-        return root;
+        return root.RunsService("cairn-s3", "Cairn.S3", RunAsync);
     }
 
     private static async Task RunAsync(ParseResult parsed, ILogger logger, TimeProvider time, CancellationToken stopping)
@@ -170,11 +145,7 @@ internal static class S3CommandLine
             Array.ForEach(
                 parsed.GetValue(Http) is [_, ..] given ? given : certificate is null ? [new(IPAddress.Loopback, 7480)] : [],
                 kestrel.Listen);
-            TlsHandshakeCallbackOptions tls = new()
-            {
-                OnConnection = _ => new(new SslServerAuthenticationOptions { ServerCertificateContext = certificate!.Get() }),
-            };
-            Array.ForEach(parsed.GetValue(Https) ?? [], address => kestrel.Listen(address, listen => listen.UseHttps(tls)));
+            Array.ForEach(parsed.GetValue(Https) ?? [], address => kestrel.Listen(address, listen => listen.UseHttps(certificate!.Tls)));
         });
         WebApplication server = builder.Build();
         if (parsed.GetValue(Proxies) is [_, ..] proxies)
@@ -207,27 +178,6 @@ internal static class S3CommandLine
         Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages = new() { ["/metrics"] = Collect };
         return new MetricsEndpoint(listen.Host, () => listen, pages, time, logger).RunAsync(stopping);
     }
-
-    private static IPEndPoint ParseEndpoint(string text) =>
-        IPEndPoint.Parse(text) is var address && text.EndsWith($":{address.Port}", StringComparison.Ordinal) ? address
-            : throw new FormatException();
-
-    private static Option<T[]> CreateList<T>(string name, string form, string description, Func<string, T> parse) => new(name)
-    {
-        Description = $"{description} Can be repeated.", HelpName = form,
-        CustomParser = result =>
-        {
-            try
-            {
-                return [.. result.Tokens.Select(token => parse(token.Value))];
-            }
-            catch (FormatException)
-            {
-                result.AddError($"Invalid {name}: expected {form}.");
-                return [];
-            }
-        },
-    };
 
     private static Option<TimeSpan> CreateDuration(string name, string description, string value, bool isHidden = false) => new(name)
     {

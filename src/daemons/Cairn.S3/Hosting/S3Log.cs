@@ -21,9 +21,6 @@ internal static partial class S3Log
     [LoggerMessage(7004, LogLevel.Warning, "cannot {What}: {Reason}; it will be retried")]
     public static partial void Deferred(this ILogger logger, string what, string reason);
 
-    [LoggerMessage(7005, LogLevel.Information, "loaded the certificate of {Subject}, which expires at {Expiry:u}")]
-    public static partial void CertificateLoaded(this ILogger logger, string subject, DateTime expiry);
-
     [LoggerMessage(7006, LogLevel.Information, "the lifecycle rules of bucket {Bucket} removed {Count} versions and uploads")]
     public static partial void Expired(this ILogger logger, string bucket, long count);
 }

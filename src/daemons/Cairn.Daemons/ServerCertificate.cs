@@ -1,12 +1,13 @@
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.Logging;
 
-namespace Cairn.S3.Hosting;
+namespace Cairn.Daemons;
 
 /// <summary>The operator's certificate. New connections use the files' new contents as soon as the certificate and the key match.</summary>
-internal sealed class ServerCertificate
+public sealed partial class ServerCertificate
 {
     private readonly string[] _paths;
     private readonly ILogger _logger;
@@ -22,8 +23,12 @@ internal sealed class ServerCertificate
         Load();
     }
 
+    /// <summary>The TLS settings for Kestrel.</summary>
+    public TlsHandshakeCallbackOptions Tls =>
+        new() { OnConnection = _ => new(new SslServerAuthenticationOptions { ServerCertificateContext = Get() }) };
+
     /// <summary>Reading two small files costs far less than the handshake, and works however they are replaced.</summary>
-    public SslStreamCertificateContext Get()
+    private SslStreamCertificateContext Get()
     {
         lock (_gate)
         {
@@ -36,7 +41,7 @@ internal sealed class ServerCertificate
             {
                 if (_problem != e.Message)
                 {
-                    _logger.Deferred("reload the certificate", _problem = e.Message);
+                    LogReloadFailed(_logger, _problem = e.Message);
                 }
             }
 
@@ -51,6 +56,12 @@ internal sealed class ServerCertificate
         return _problem ?? (expiry < now.AddDays(7) ? $"the certificate in {_paths[0]} is valid only until {expiry:u}; replace it" : null);
     }
 
+    [LoggerMessage(7005, LogLevel.Information, "loaded the certificate of {Subject}, which expires at {Expiry:u}")]
+    private static partial void LogLoaded(ILogger logger, string subject, DateTime expiry);
+
+    [LoggerMessage(7007, LogLevel.Warning, "cannot reload the certificate: {Reason}; it will be retried")]
+    private static partial void LogReloadFailed(ILogger logger, string reason);
+
     private void Load()
     {
         try
@@ -62,7 +73,7 @@ internal sealed class ServerCertificate
                 X509Certificate2Collection chain = [];
                 chain.ImportFromPem(texts[0]);
                 (_context, _texts) = (SslStreamCertificateContext.Create(leaf, chain, offline: true), texts);
-                _logger.CertificateLoaded(leaf.Subject, leaf.NotAfter.ToUniversalTime());
+                LogLoaded(_logger, leaf.Subject, leaf.NotAfter.ToUniversalTime());
             }
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException or UnauthorizedAccessException)
