@@ -11,6 +11,19 @@ public sealed class AuthCommandTests
 {
     private readonly World _world = new();
 
+    [Theory]
+    [InlineData("allow r", "allow rw")]
+    [InlineData("", "allow r")]
+    public void A_conditional_change_does_not_overwrite_capabilities_that_its_sender_has_not_seen(string expected, string result)
+    {
+        World world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+        world.Command(new Command { AuthAdd = new() { Entity = "client.a", Caps = new() { Mon = "allow r" } } });
+        AuthCaps change = new() { Entity = "client.a", Caps = new() { Mon = "allow rw" }, Expected = new() { Mon = expected } };
+
+        Assert.Equal(expected == "", world.Command(new Command { AuthCaps = change }).Code == ErrorCode.ConcurrentChange);
+        Assert.Equal(result, world.Map.Auth["client.a"].Mon);
+    }
+
     [Fact]
     public void A_client_can_be_added_updated_and_removed_idempotently()
     {

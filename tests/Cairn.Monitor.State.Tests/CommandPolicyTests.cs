@@ -28,6 +28,42 @@ public sealed class CommandPolicyTests
     public void Viewers_and_gateways_cannot_change_anything_themselves(string caps) =>
         Assert.Equal([Action.Volume], Actions.Select(static a => Create(a)).Where(c => Allows(caps, c)).Select(static c => c.ActionCase));
 
+    [Theory]
+    [InlineData("allow rw pool=s3", "s3 user rm bob", true)]
+    [InlineData("allow r pool=s3", "s3 user rm bob", false)]
+    [InlineData("allow rw pool=s3", "backup policy rm nightly", false)]
+    [InlineData("allow *", "osd destroy 3", false)]
+    [InlineData("allow *", "s3 user rm bob\nosd destroy 3", false)]
+    public void A_client_can_add_to_the_log_only_a_change_that_it_could_make_in_a_pool(string osd, string line, bool isLogged)
+    {
+        _world.Command(new() { AuthAdd = new() { Entity = "client.a", Caps = new() { Mon = "allow rw", Osd = osd } } });
+        Wire.Change change = _world.Change(new() { AuditRecord = new() { CommandLine = line } });
+        change.Sender = new() { Entity = "client.a", CommandLine = Records.CommandFormatter.Format(change.Command, _world.State) };
+        _world.Apply(change);
+        Assert.Equal(isLogged, _world.State.Log.GetRecords().Any(record => record.Command?.CommandLine == line));
+    }
+
+    [Theory]
+    [InlineData("nothing", true)]
+    [InlineData("the gateway's grant", false)]
+    [InlineData("the gateway's certificate", false)]
+    [InlineData("the user's capabilities", false)]
+    public void An_open_connection_of_a_gateway_has_the_rights_of_its_user_until_either_loses_them(string revoked, bool isAllowed)
+    {
+        _world.Command(new() { AuthAdd = new() { Entity = "client.gw", Caps = new() { Mon = "profile gateway user=client.a" } } });
+        _world.Command(new() { AuthAdd = new() { Entity = "client.a", Caps = new() { Osd = "allow r" } } });
+        ClientPermissions connection = new("client.a", gateway: "client.gw");
+        Assert.True(connection.GetCaps(_world.Map).AllowsAllObjects(Access.Read));
+        _world.Command(revoked switch
+        {
+            "the gateway's grant" => new() { AuthCaps = new() { Entity = "client.gw", Caps = new() { Osd = "allow *" } } },
+            "the gateway's certificate" => new() { AuthRevoke = new() { Entity = "client.gw" } },
+            "the user's capabilities" => new() { AuthCaps = new() { Entity = "client.a", Caps = new() { Mon = "allow r" } } },
+            _ => new Command { AuthRevoke = new() { Entity = "client.other" } },
+        });
+        Assert.Equal(isAllowed, connection.GetCaps(_world.Map).AllowsAllObjects(Access.Read));
+    }
+
     [Fact]
     public void A_service_can_change_only_its_secrets() => Assert.Equal(
         [Action.SecretPut, Action.SecretRemove],

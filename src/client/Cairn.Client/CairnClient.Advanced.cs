@@ -9,7 +9,7 @@ namespace Cairn.Client;
 public sealed partial class CairnClient
 {
     /// <summary>The client's entity name, such as "client.admin".</summary>
-    public string Entity => Config.Entity.ToString();
+    public string Entity { get; }
 
     /// <summary>The epoch of the client's latest map, or 0 until it is connected.</summary>
     public long Epoch => LatestMap?.Epoch.Value ?? 0;

@@ -42,10 +42,11 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         }
 
         Config = options.LoadConfig();
+        Entity = options.User ?? Config.Entity.ToString();
         _ownsIdentity = options.SharedIdentity is null;
         _identity = options.Simulated is null ? options.SharedIdentity ?? options.LoadIdentity(Config) : null;
         ClientEnvironment = options.Simulated
-            ?? new SystemEnvironment(DataPlaneOptions.From(Config, _identity!) with { GetMap = () => _objecter!.Map });
+            ?? new SystemEnvironment(DataPlaneOptions.From(Config, _identity!) with { GetMap = () => _objecter!.Map, User = options.User });
         _logger = options.LoggerFactory.CreateLogger<CairnClient>();
         Monitors = ClientEnvironment.CreateMonitorSession(Config, _logger);
         _objecter = new OsdObjecter(ObjecterOptions.From(Config), ClientEnvironment, _logger);

@@ -76,6 +76,9 @@ public sealed record CairnClientOptions
     /// <summary>The identity of the daemon that the client runs in. The daemon keeps ownership of it.</summary>
     internal EntityIdentity? SharedIdentity { get; init; }
 
+    /// <summary>The client that this one acts for, as a gateway, or null. The daemons then apply that client's capabilities.</summary>
+    internal string? User { get; init; }
+
     /// <summary>A simulated environment, which replaces the certificate and <see cref="Time"/>. If null, the real one is used.</summary>
     internal IClientEnvironment? Simulated { get; init; }
 

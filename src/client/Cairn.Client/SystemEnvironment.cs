@@ -22,7 +22,8 @@ internal sealed class SystemEnvironment(DataPlaneOptions options) : IClientEnvir
 
     public ulong NextRandom() => BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
 
-    public IMonitorSession CreateMonitorSession(CairnConfig config, ILogger logger) => new MonitorSession(config, options.Identity, logger);
+    public IMonitorSession CreateMonitorSession(CairnConfig config, ILogger logger) =>
+        new MonitorSession(config, options.Identity, logger, options.User);
 
     public async Task<IDataConnection> ConnectAsync(OsdSession session, CancellationToken cancellationToken) =>
         await _connector.ConnectAsync(session.Address, EntityName.Osd(session.Osd.Value), session, cancellationToken).NoContext();

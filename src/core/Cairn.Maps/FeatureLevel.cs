@@ -46,6 +46,9 @@ public static class FeatureLevel
     /// <summary>Volumes can be moved between pools, and mirrored to another cluster.</summary>
     public const uint VolumeMoves = 16;
 
+    /// <summary>The cluster log records the changes that the web console makes in pools, and moved snapshots keep their first ID.</summary>
+    public const uint WebConsole = 17;
+
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = VolumeMoves;
+    public const uint Latest = WebConsole;
 }

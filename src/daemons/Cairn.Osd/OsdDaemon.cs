@@ -210,8 +210,10 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// </summary>
     public string? GetRefusalReason(Credential peer) => peer.Name.Type switch
     {
-        EntityType.Client => null,
+        EntityType.Client when peer.User is null => null,
         _ when _maps.IsEmpty => $"osd.{_options.Id.Value} has no OSD map yet and cannot authenticate {peer.Name}",
+        _ when peer.User is { } user => MonCaps.GetActAsDenial(_maps.Newest, $"{peer.Name}", $"{user}")
+            ?? (user.Type == EntityType.Client && ClientCaps.Exists(_maps.Newest, $"{user}") ? null : $"{user} is not a known client"),
         EntityType.Monitor when _maps.Newest.Monitors.FindMember(peer.Name.Id) is null => $"{peer.Name} is not a monitor in this cluster",
         _ => CertificateValidator.GetRefusalReason(peer, _maps.Newest),
     };

@@ -24,6 +24,9 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0, u
     private const string GenerationOid = "2.5.4.44";
     private const string CommonNameOid = "2.5.4.3";
 
+    /// <summary>The client that the holder claims to act for on a data-plane connection, or null. It is not in the certificate.</summary>
+    public EntityName? User { get; init; }
+
     /// <summary>Reads a certificate's subject without verifying its issuer.</summary>
     /// <returns>False if the subject is not an entity name or its generation is not a number.</returns>
     public static bool TryRead(X509Certificate2 certificate, out Credential credential)

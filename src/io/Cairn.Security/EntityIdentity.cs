@@ -239,14 +239,15 @@ public sealed class EntityIdentity : IDisposable
         new(new Credential(name, uint.MaxValue), certificate, trusted, null, time);
 
     /// <summary>Signs with the entity's key: ECDSA P-256 over SHA-256, 64 bytes.</summary>
-    internal byte[] Sign(ReadOnlySpan<byte> data)
+    public byte[] Sign(ReadOnlySpan<byte> data)
     {
         using ECDsa key = Certificate.GetECDsaPrivateKey()
             ?? throw new IdentityException(ErrorCode.CertificateInvalid, $"the certificate for {Name} has no ECDSA key");
         return key.SignData(data, HashAlgorithmName.SHA256);
     }
 
-    internal static bool VerifySignature(X509Certificate2 certificate, ReadOnlySpan<byte> data, ReadOnlySpan<byte> signature)
+    /// <summary>Verifies the result of <see cref="Sign"/>.</summary>
+    public static bool VerifySignature(X509Certificate2 certificate, ReadOnlySpan<byte> data, ReadOnlySpan<byte> signature)
     {
         using ECDsa? key = certificate.GetECDsaPublicKey();
         return key is not null && key.VerifyData(data, signature, HashAlgorithmName.SHA256);

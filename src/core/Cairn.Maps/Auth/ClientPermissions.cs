@@ -12,7 +12,8 @@ namespace Cairn.Maps.Auth;
 /// <param name="entity">The name in the entity's certificate, such as <c>client.backup</c>. Daemons have full access.</param>
 /// <param name="generation">The generation of the entity's certificate.</param>
 /// <param name="keyId">The ID of the certificate's key.</param>
-public sealed class ClientPermissions(string entity, uint generation = 0, ulong keyId = 0)
+/// <param name="gateway">The client that acts for the entity, or null. The certificate is then the gateway's.</param>
+public sealed class ClientPermissions(string entity, uint generation = 0, ulong keyId = 0, string? gateway = null)
 {
     // The cache entry is replaced atomically, so any thread may read it.
     private volatile CacheEntry? _cacheEntry;
@@ -55,14 +56,15 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
         if (cacheEntry is null || !ReferenceEquals(cacheEntry.Auth, map.Auth) || !ReferenceEquals(cacheEntry.Blocklist, map.Blocklist)
             || !ReferenceEquals(cacheEntry.Revocations, map.Revocations))
         {
-            string? revocation = map.Revocations.GetRevocationMessage(Entity, generation, keyId, map.Epoch);
+            string? revocation = map.Revocations.GetRevocationMessage(gateway ?? Entity, generation, keyId, map.Epoch)
+                ?? (gateway is null ? null : MonCaps.GetActAsDenial(map, gateway, Entity));
             _cacheEntry = cacheEntry = new CacheEntry(
                 map.Auth,
                 map.Blocklist,
                 map.Revocations,
                 revocation,
                 revocation is not null ? OsdCaps.Parse("") : IsClient ? OsdCaps.Parse(ClientCaps.Get(map, Entity).Osd) : OsdCaps.All,
-                map.Blocklist.ContainsKey(Entity),
+                map.Blocklist.ContainsKey(Entity) || map.Blocklist.ContainsKey(gateway ?? Entity),
                 FindBlocklistedIncarnations(map));
         }
 

@@ -93,6 +93,12 @@ public static class FeatureGates
     /// <summary>Volumes can be moved and mirrored, and there is a profile for backups. OSDs do not need to support this level.</summary>
     public const uint VolumeMoves = FeatureLevel.VolumeMoves;
 
+    /// <summary>
+    /// Clients can add records to the cluster log and change capabilities conditionally, and a move records the original IDs of snapshots.
+    /// OSDs do not need to support this level.
+    /// </summary>
+    public const uint WebConsole = FeatureLevel.WebConsole;
+
     /// <summary>The highest feature level that this release can apply.</summary>
     public const uint Latest = FeatureLevel.Latest;
 
@@ -112,6 +118,7 @@ public static class FeatureGates
         Encryption => "encrypted OSDs, secrets, changing the connection mode",
         ObjectLeases => "object locks, watches, binary omap keys",
         VolumeMoves => "moving and mirroring volumes, backup policies",
+        WebConsole => "managing S3 and backups in the web console",
         _ => $"the features of level {level}",
     };
 

@@ -40,6 +40,12 @@ internal static partial class AuthHandler
 
     public static ChangeResult SetCaps(Draft draft, AuthCaps command)
     {
+        if (command.Expected is not null && draft.FeatureLevel >= FeatureGates.WebConsole
+            && ReadCaps(command.Expected) != draft.Map.Auth.GetValueOrDefault(command.Entity))
+        {
+            return ChangeResult.Invalid(ErrorCode.ConcurrentChange, "the client's capabilities have just changed");
+        }
+
         ClientCaps requested = ReadCaps(command.Caps);
         return Validate(draft, command.Entity, requested) ?? VolumeGrantResolver.Resolve(draft, ref requested)
             ?? (command.Confirm ? null : CheckOpenVolumes(draft, command.Entity, requested))

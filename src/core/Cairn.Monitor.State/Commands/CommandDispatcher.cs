@@ -49,6 +49,7 @@ internal static class CommandDispatcher
         Command.ActionOneofCase.HealthMute => ClusterSettingsHandler.MuteHealthCheck(draft, command.HealthMute),
         Command.ActionOneofCase.HealthUnmute => ClusterSettingsHandler.UnmuteHealthCheck(draft, command.HealthUnmute),
         Command.ActionOneofCase.CrashArchive => CrashHandler.Archive(draft, command.CrashArchive),
+        Command.ActionOneofCase.AuditRecord => Records.AuditRecordHandler.Apply(draft, command.AuditRecord, entity),
         Command.ActionOneofCase.ConfigSet => ConfigHandler.Set(draft, command.ConfigSet),
         Command.ActionOneofCase.ConfigRemove => ConfigHandler.Remove(draft, command.ConfigRemove),
         Command.ActionOneofCase.AuthAdd => AuthHandler.Add(draft, command.AuthAdd),

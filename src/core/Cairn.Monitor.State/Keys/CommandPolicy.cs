@@ -54,7 +54,7 @@ public static class CommandPolicy
             or Action.CrushSetTunables or Action.PgTempSet or Action.PrimaryTempSet or Action.UpmapSet or Action.BlocklistAdd
             or Action.BlocklistRemove or Action.MonRemove => (Write, Role.None),
         Action.MonAdd => (Write, Role.OsdHost),
-        Action.SecretPut or Action.SecretRemove => (Write, Role.None),
+        Action.SecretPut or Action.SecretRemove or Action.AuditRecord => (Write, Role.None),
 
         // A client that can grant access can grant it to itself.
         Action.AuthCreateToken => (Access.All, Role.OsdHost | Role.VolumeHostIssuer),
@@ -76,6 +76,7 @@ public static class CommandPolicy
         Role roles = caps.Roles & (Classify(command.ActionCase)?.Roles ?? Role.None);
         return caps.Allows(GetRequiredAccess(command))
             || ((command.SecretPut ?? command.SecretRemove) is not null && caps.IsService)
+            || (command.AuditRecord is { } record && Records.AuditRecordHandler.IsAllowed(state.Map, client, record))
             || (roles.HasFlag(Role.Operator) && IsWithinOperatorLimits(command))
             || (roles.HasFlag(Role.OsdHost) && (IsAboutOwnNewOsd(state, client, command) || AddsOwnMonitor(state, client, command)))
             || (roles.HasFlag(Role.PoolOwner) && IsAboutOwnPool(state.Map, caps, command))

@@ -25,7 +25,8 @@ public static partial class CommandFormatter
     /// <returns>An empty string if the command is too frequent to be logged.</returns>
     public static string Format(Command command, MonitorState state)
     {
-        string text = Volumes.VolumeCommandFormatter.Format(command, state) ?? FormatUntruncated(command, state.Map);
+        string text = command.AuditRecord?.CommandLine ?? Volumes.VolumeCommandFormatter.Format(command, state)
+            ?? FormatUntruncated(command, state.Map);
         text = JoinTokenPattern().Replace(text, "cairn1.***");
         int maxLength = ClusterLogRecorder.GetMaxLength(command);
         return text.Length <= maxLength

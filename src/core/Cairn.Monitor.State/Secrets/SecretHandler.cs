@@ -24,7 +24,7 @@ public static partial class SecretHandler
     /// <summary>Whether the secret's owner exists, and in the case of an OSD, whether the secret is a key for its present disk.</summary>
     public static bool HasOwner(OsdMap map, Secret secret) => KeyRevocationHandler.ParseOsdEntity(secret.Owner) is { } osd
         ? map.GetOsd(osd) is { Destroyed: false } state && DiskKeyName.Parse(secret.Name)?.Osd == state.Uuid
-        : secret.Owner == ClientCaps.Administrator || map.Auth.ContainsKey(secret.Owner);
+        : ClientCaps.Exists(map, secret.Owner);
 
     internal static ChangeResult Put(Draft draft, Secret secret)
     {

@@ -316,6 +316,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
                     Scheduled = record.Scheduled || scheduled.Contains(snapshot.Id),
                     Clones = (uint)Catalog.GetChildren(volume.Key, snapshot.Id).Count,
                     DiffBase = VolumeSnapshotHandler.IsDiffBase(record),
+                    Original = record.Original,
                 },
             },
         };

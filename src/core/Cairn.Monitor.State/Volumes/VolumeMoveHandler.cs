@@ -3,6 +3,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -117,7 +118,7 @@ internal static class VolumeMoveHandler
         MoveSchedule(editor, source.Key.Namespace, copy.Key.Namespace, snapshots);
         VolumeTrashHandler.MoveToTrash(
             editor, editor.Update(source with { Handles = [] }, static r => r.Former.Clear()), RetentionMs);
-        CatalogVolume moved = editor.Update(CreateMoved(source, copy.Key, snapshots), record =>
+        CatalogVolume moved = editor.Update(CreateMoved(source, copy.Key, snapshots, editor.Draft.FeatureLevel), record =>
         {
             record.Name = name;
             record.Former.Add(new FormerVolume { Pool = source.Pool, Id = source.Key.Id, Path = path });
@@ -127,7 +128,7 @@ internal static class VolumeMoveHandler
         return $"moved volume '{path}' to '{editor.GetPath(moved)}'";
     }
 
-    private static CatalogVolume CreateMoved(CatalogVolume source, VolumeKey key, (ulong Old, ulong New)[] snapshots)
+    private static CatalogVolume CreateMoved(CatalogVolume source, VolumeKey key, (ulong Old, ulong New)[] snapshots, uint level)
     {
         VolumeRecord record = new(source.Record) { Id = key.Id, Parent = null };
         if (record.Former.Count >= MaxFormer)
@@ -145,8 +146,11 @@ internal static class VolumeMoveHandler
             Handles = { source.Handles },
             Snapshots =
             {
-                snapshots.Where(s => source.Snapshots.ContainsKey(s.Old))
-                    .Select(s => new SnapshotRecord(source.Snapshots[s.Old]) { Snapshot = s.New }),
+                from ids in snapshots
+                let old = source.Snapshots.GetValueOrDefault(ids.Old)
+                where old is not null
+                let isFirstMove = old is { Original: 0, Name.Length: > 0 } && level >= FeatureGates.WebConsole
+                select new SnapshotRecord(old) { Snapshot = ids.New, Original = isFirstMove ? ids.Old : old.Original },
             },
         });
     }

@@ -94,7 +94,7 @@ internal sealed class MonitorDaemon(
         StatusRpcHandler status = new(node, feed, leaderState, settingsProvider, monitors, health, volumes);
         metricsHandler = new MonitorMetricsHandler(
             node, feed, leaderState, settingsProvider, health, status, statCollector, gateway, members, time);
-        SafetyRpcHandler safety = new(status, monitors, statPoller, feed, leaderState, operations);
+        SafetyRpcHandler safety = new(status, monitors, statPoller, feed, leaderState, operations, settingsProvider);
         CrashRpcHandler crashRpcHandler = new(node, proposer, gateway, feed, time);
         HealthRecorder recorder = new(proposer, feed, clock);
         HealthWatcher healthWatcher = new(node, events, status, gateway, history, exitReports, recorder, time, _logger);

@@ -249,6 +249,17 @@ internal sealed class MonitorRpcService(
             context, token => safety.CheckAsync(request, token), (client, options) => client.AskSafetyAsync(request, options));
     }
 
+    public override async Task<PreviewReply> Preview(Command request, ServerCallContext context)
+    {
+        await RequireAccessAsync(context, Access.Read);
+        RpcCaller caller = LeaderGateway.GetCaller(context);
+        string? denial = RpcAuthorizer.GetDenialReason(
+            caller, feed.State.Map, CommandPolicy.GetRequiredAccess(request),
+            caps => CommandPolicy.Allows(feed.State, caller.Name.ToString(), caps, request));
+        return denial is not null ? new() { Refusal = denial } : await leader.RouteToLeaderAsync(
+            context, token => safety.PreviewAsync(request, token), (client, options) => client.PreviewAsync(request, options));
+    }
+
     public override async Task<ListOperationsReply> ListOperations(ListOperationsRequest request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read);

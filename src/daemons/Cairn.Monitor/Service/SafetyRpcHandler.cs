@@ -3,6 +3,7 @@ using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Leadership;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
@@ -17,9 +18,12 @@ namespace Cairn.Monitor.Service;
 /// <summary>Gives the leader's statistics to <see cref="SafetyPolicy"/>.</summary>
 internal sealed class SafetyRpcHandler(
     StatusRpcHandler status, MonStatRpcHandler monitors, MonitorStatPoller statPoller, StateFeed feed, LeaderState leaderState,
-    OperationRunner operations)
+    OperationRunner operations, MonitorSettingsProvider settings)
 {
     private const int MaxDetailLines = 1000;
+
+    /// <summary>A preview maps every PG twice. Many at once would starve Raft of threads.</summary>
+    private readonly SemaphoreSlim _previewGate = new(1, 1);
 
     public async Task<SafetyReply> CheckAsync(SafetyRequest request, CancellationToken cancellationToken)
     {
@@ -51,6 +55,39 @@ internal sealed class SafetyRpcHandler(
         (MonitorState state, ClusterObservation seen) =
             await ObserveAsync(needsPgs: change.Command.MonRemove is null, needsHosts, cancellationToken);
         return SafetyPolicy.Check(state, change, seen);
+    }
+
+    public async Task<PreviewReply> PreviewAsync(Command command, CancellationToken cancellationToken)
+    {
+        if (!CommandPreviewer.Supports(command))
+        {
+            throw new RpcException(new Status(StatusCode.InvalidArgument, $"cannot preview the command {command.ActionCase}"));
+        }
+
+        await _previewGate.WaitAsync(cancellationToken);
+        try
+        {
+            return Describe(command, await ObserveAsync(command.PoolCreate is null, true, cancellationToken));
+        }
+        finally
+        {
+            _previewGate.Release();
+        }
+    }
+
+    private PreviewReply Describe(Command command, (MonitorState State, ClusterObservation Seen) now)
+    {
+        (string? refusal, OsdMap after, int pgs, long bytes) =
+            CommandPreviewer.Preview(now.State, settings.Current.Pools.ApplyTo(command), now.Seen);
+        PreviewReply reply = new() { Refusal = refusal ?? "", MovedPgs = (uint)pgs, MovedBytes = (ulong)bytes };
+        if (refusal is null && command.PoolCreate is { } create && after.FindPool(create.Name) is { } pool)
+        {
+            (reply.Size, reply.MinSize, reply.DataShards) = (pool.Size, pool.MinSize, pool.DataShards);
+            reply.FailureDomain = after.Crush.Rules[pool.CrushRule].Steps.Where(static step => step.IsChoose)
+                .Select(step => after.Crush.Types.GetValueOrDefault(step.Arg2)).LastOrDefault() ?? "osd";
+        }
+
+        return reply;
     }
 
     public async Task<ListOperationsReply> ListOperationsAsync(CancellationToken cancellationToken)

@@ -15,6 +15,7 @@ internal sealed class MonitorSelector : IDisposable
 {
     private readonly Lock _gate = new();
     private readonly EntityIdentity _identity;
+    private readonly string? _user;
     private readonly List<Monitor> _opened = [];
     private readonly List<Monitor> _retired = [];
     private Monitor[] _configured;
@@ -23,9 +24,9 @@ internal sealed class MonitorSelector : IDisposable
     private uint _version;
     private int _failures;
 
-    public MonitorSelector(IReadOnlyList<HostPort> configured, EntityIdentity identity)
+    public MonitorSelector(IReadOnlyList<HostPort> configured, EntityIdentity identity, string? user = null)
     {
-        _identity = identity;
+        (_identity, _user) = (identity, user);
         _members = _configured = [.. configured.Select(GetOrConnect)];
         // Start with a random monitor so that clients do not all connect to the first one in the list.
         _current = _members[Random.Shared.Next(_members.Length)];
@@ -125,7 +126,7 @@ internal sealed class MonitorSelector : IDisposable
         }
 
         GrpcChannel channel = GrpcChannelFactory.Create(address, _identity, EntityType.Monitor);
-        Monitor opened = new(address, channel, new MonitorService.MonitorServiceClient(channel));
+        Monitor opened = new(address, channel, new MonitorService.MonitorServiceClient(channel.ForUser(_user)));
         _opened.Add(opened);
         return opened;
     }

@@ -46,23 +46,26 @@ public sealed class MonitorSession : IMonitorSession
     private Task _subscription = Task.CompletedTask;
     private Task _renewals = Task.CompletedTask;
 
-    public MonitorSession(CairnConfig config, EntityIdentity identity, ILogger logger)
-        : this(MonitorAddressCache.For(config), config, identity, logger)
+    /// <param name="user">The client on whose behalf all calls are made, or null.</param>
+    public MonitorSession(CairnConfig config, EntityIdentity identity, ILogger logger, string? user = null)
+        : this(MonitorAddressCache.For(config), config, identity, logger, user)
     {
     }
 
-    private MonitorSession(MonitorAddressCache cache, CairnConfig config, EntityIdentity identity, ILogger logger)
-        : this(cache.GetAddresses(), identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), logger) => _addressCache = cache;
+    private MonitorSession(MonitorAddressCache cache, CairnConfig config, EntityIdentity identity, ILogger logger, string? user)
+        : this(cache.GetAddresses(), identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), logger, user) =>
+        _addressCache = cache;
 
     /// <param name="callTimeout">The timeout for one call, including retries on other monitors (<c>rados_mon_op_timeout</c>).</param>
-    public MonitorSession(IReadOnlyList<HostPort> monitors, EntityIdentity identity, Guid fsid, TimeSpan callTimeout, ILogger logger)
+    public MonitorSession(
+        IReadOnlyList<HostPort> monitors, EntityIdentity identity, Guid fsid, TimeSpan callTimeout, ILogger logger, string? user = null)
     {
         if (monitors.Count == 0)
         {
             throw new ArgumentException("no monitor addresses are configured (mon_host)", nameof(monitors));
         }
 
-        _ring = new MonitorSelector(monitors, identity);
+        _ring = new MonitorSelector(monitors, identity, user);
         _identity = identity;
         _renewer = new CertificateRenewer(identity, RenewCertificateAsync, logger);
         _fsid = fsid;

@@ -70,7 +70,7 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     }
 
     /// <summary>The peer's name, as authenticated by its certificate.</summary>
-    public EntityName Peer => Credential.Name;
+    public EntityName Peer => Credential.User ?? Credential.Name;
 
     /// <inheritdoc/>
     public Credential Credential { get; }

@@ -13,6 +13,9 @@ public sealed record DataPlaneOptions
 
     public required EntityIdentity Identity { get; init; }
 
+    /// <summary>The client that an initiator acts for, as a gateway, or null.</summary>
+    public string? User { get; init; }
+
     /// <summary><c>ms_mode</c>, which applies until the cluster has a mode of its own.</summary>
     public DataPlaneMode Mode { get; init; } = DataPlaneMode.Crc;
 

@@ -56,7 +56,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         }
 
         ApplyHandshakeLimits();
-        ByteString localHello = CreateHello(target?.ToString() ?? "");
+        ByteString localHello = CreateHello(target?.ToString() ?? "", options.User ?? "");
         await SendAsync(new FrameHeader { Hello = localHello }, cancellationToken).ConfigureAwait(false);
         HelloReply reply = (
             await ReceiveAsync(FrameHeader.MessageOneofCase.HelloReply, cancellationToken).ConfigureAwait(false)).HelloReply;
@@ -66,6 +66,12 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         if (target is { } expected && peer.Name != expected)
         {
             throw new HandshakeException(HandshakeFailure.WrongPeer, $"the peer at {remote} is {peer.Name}, not {expected}");
+        }
+
+        if (peerHello.User != (options.User ?? ""))
+        {
+            throw new HandshakeException(
+                HandshakeFailure.WrongVersion, $"{peer.Name} is running an older release that cannot act for a user; upgrade it");
         }
 
         ByteString signature = Sign(HandshakeTranscript.Initiator, localHello.Span, reply.Hello.Span);
@@ -109,12 +115,17 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
             }
 
             ValidateHello(peerHello);
+            EntityName? user = peerHello.User.Length == 0 ? null
+                : EntityName.TryParse(peerHello.User, out EntityName name) ? name
+                : throw new HandshakeException(HandshakeFailure.NotAuthenticated, "invalid user name: expected client.NAME");
+
+            // Reject early: the initiator authenticates last and then considers itself connected.
             if (Credential.TryRead(GetPeerCertificate(peerHello), out Credential claimed))
             {
-                EnsureAuthorized(claimed); // Reject early: the initiator authenticates last and then considers itself connected.
+                EnsureAuthorized(claimed with { User = user });
             }
 
-            ByteString localHello = CreateHello("");
+            ByteString localHello = CreateHello("", peerHello.User);
             ByteString signature = Sign(HandshakeTranscript.Acceptor, sent.Span, localHello.Span);
             long startTimestamp = options.Time.GetTimestamp();
             await SendAsync(
@@ -122,9 +133,8 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
                 cancellationToken).ConfigureAwait(false);
             AuthProof proof = (
                 await ReceiveAsync(FrameHeader.MessageOneofCase.AuthProof, cancellationToken).ConfigureAwait(false)).AuthProof;
-            return CompleteHandshake(
-                AuthenticatePeer(peerHello, HandshakeTranscript.Initiator, sent.Span, localHello.Span, proof.Signature.Span),
-                startTimestamp);
+            Credential peer = AuthenticatePeer(peerHello, HandshakeTranscript.Initiator, sent.Span, localHello.Span, proof.Signature.Span);
+            return CompleteHandshake(peer with { User = user }, startTimestamp);
         }
         catch (HandshakeException e)
         {
@@ -158,11 +168,12 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         await _reader!.ReadRawAsync(Banner.Bytes, cancellationToken).ConfigureAwait(false)
         ?? throw new HandshakeException(HandshakeFailure.NotCairn, "the peer closed the connection before sending its banner"));
 
-    private ByteString CreateHello(string target) => new Hello
+    private ByteString CreateHello(string target, string user) => new Hello
     {
         Fsid = ByteString.CopyFrom(options.Fsid.ToByteArray(bigEndian: true)),
         Entity = options.Identity.Name.ToString(),
         Target = target,
+        User = user,
         Version = Banner.ProtocolVersion,
         Mode = (uint)_mode,
         Nonce = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(NonceBytes)),
