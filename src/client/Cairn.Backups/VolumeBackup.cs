@@ -39,9 +39,9 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         List<BackupInfo> backups = [.. await chain.ListAsync(token)];
         IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
 
-        // A move gives the volume and its snapshots new IDs, but keeps their times.
-        bool HasSnapshot(BackupInfo backup) => backup.Record is { } record && snapshots.Any(s => s.Name == record.Snapshot
-            && (record.VolumeId == volume.Id ? s.Id == record.SnapshotId : s.Created == backup.Created));
+        // Neither the volume's ID nor the snapshot's present ID survives a move.
+        bool HasSnapshot(BackupInfo backup) => backup.Record is { } record
+            && snapshots.Any(s => s.Name == record.Snapshot && s.OriginalId == record.SnapshotId && s.Created == backup.Created);
         BackupInfo? newest = backups.LastOrDefault(backup => backup.IsComplete && HasSnapshot(backup));
         BackupInfo[] unfinished = GetUnfinished(backups);
         BackupInfo? resumable = unfinished is [.., var last] && !isFull && HasSnapshot(last)

@@ -11,6 +11,12 @@ public sealed record VolumeSnapshot
     /// </summary>
     public required long Id { get; init; }
 
+    /// <summary>
+    /// For a named snapshot, the ID with which it was created. A move to another pool changes only <see cref="Id"/>, if the cluster is at
+    /// feature level 17 or later.
+    /// </summary>
+    public long OriginalId { get; init; }
+
     /// <summary>The name, which is unique among the volume's snapshots. Empty if there is none, as for scheduled snapshots.</summary>
     public string Name { get; init; } = "";
 

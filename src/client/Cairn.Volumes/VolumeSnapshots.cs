@@ -187,6 +187,7 @@ public sealed partial class VolumeSnapshots
     private static VolumeSnapshot ToSnapshot(VolumePool pool, VolumeDescription volume, SnapshotDescription snapshot) => new()
     {
         Id = (long)snapshot.Id,
+        OriginalId = (long)(snapshot.Original == 0 ? snapshot.Id : snapshot.Original),
         Name = snapshot.Name,
         Created = DateTimeOffset.FromUnixTimeMilliseconds(snapshot.CreatedUnixMs),
         Clones = (int)snapshot.Clones,

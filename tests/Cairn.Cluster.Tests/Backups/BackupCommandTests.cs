@@ -184,6 +184,21 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
         Assert.Contains("2 of 2 backups", await Cluster.CairnAsync("backup", "verify", _name));
     }
 
+    [Fact]
+    public async Task A_move_does_not_turn_a_snapshot_with_the_name_and_time_of_the_base_into_the_base()
+    {
+        await Cluster.CreatePoolAsync(_name, pgs: 4);
+        await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+        await fixture.Pool.ResizeAsync(_name, 4096, allowShrink: true);
+        await CreateAsync();
+        string name = Assert.Single(await fixture.Pool.Snapshots.ListAsync(_name)).Name;
+        await fixture.Pool.Snapshots.RemoveAsync(_name, [name]);
+        await fixture.Pool.Snapshots.CreateAsync(_name, name);
+        await Cluster.CairnAsync("volume", "move", Volume, _name);
+
+        Assert.Contains("full backup", await Cluster.CairnAsync("backup", "create", _name, $"{_name}/{_name}"));
+    }
+
     private Process StartService() => Process.Start(
         "/bin/sh", ["-c", "exec \"$@\" 2>\"$0\"", $"{Work}/log", CairnExecutable.GetPath("cairn-backup"), "--conf", Cluster.ConfPath]);
 

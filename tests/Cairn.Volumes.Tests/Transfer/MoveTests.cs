@@ -30,8 +30,9 @@ public sealed class MoveTests
             (before.Id, before.Limits, before.Created, true, "b", "fast/w"),
             (after.OriginalId, after.Limits, after.Created, after.HasStrictLock, after.Labels["a"], $"{after}"));
         Assert.Equal(
-            snapshots.Select(static s => (s.Name, s.Created, s.Volume.Size, s.IsScheduled)),
-            (await fast.Snapshots.ListAsync("w")).Select(static s => (s.Name, s.Created, s.Volume.Size, s.IsScheduled)));
+            snapshots.Select(static s => (s.Name, s.Created, s.Volume.Size, s.IsScheduled, s.Name == "" ? 0 : s.Id)),
+            (await fast.Snapshots.ListAsync("w"))
+                .Select(static s => (s.Name, s.Created, s.Volume.Size, s.IsScheduled, s.Name == "" ? 0 : s.OriginalId)));
         Assert.Equal("daily=2", $"{Assert.Single(await fast.Snapshots.GetRulesAsync("w"))}");
         AssertBytes(Bytes(1, 3 * ObjectSize), await ReadAsync(fast, "w", "s"));
         AssertBytes(Bytes(2, ObjectSize + Block), await ReadAsync(fast, "w", "small"));
