@@ -3,7 +3,7 @@
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 BIN=$ROOT/artifacts/bin
 # The names of the links to the multi-call executable.
-DAEMONS=(cairn-mon cairn-osd cairn-nbd cairn-csi cairn-s3 cairn-backup)
+DAEMONS=(cairn-mon cairn-osd cairn-nbd cairn-csi cairn-s3 cairn-backup cairn-web)
 
 export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_SKIP_FIRST_TIME_EXPERIENCE=1
 # MSBuild nodes that outlive a script keep its output pipe open, and CI waiting.
@@ -105,6 +105,7 @@ need_linker() {
 need_dotnet() {
     command -v dotnet >/dev/null || fail "the .NET 10 SDK is not installed: see https://dotnet.microsoft.com/download"
     dotnet --version >/dev/null 2>&1 || fail "no installed .NET SDK matches global.json: $(dotnet --list-sdks | tr '\n' ';')"
+    need node nodejs npm npm # The build bundles the console's front end.
 }
 
 # msbuild PROJECT [ARGUMENT]...: restores and builds the Release configuration.

@@ -36,7 +36,9 @@ internal static class ProjectDependencies
         ["Cairn.S3"] = ["Cairn.Admin", "Cairn.Daemons"],
         ["Cairn.Csi"] = ["Cairn.Admin", "Cairn.Daemons"],
         ["Cairn.Cli"] = ["Cairn.Admin"],
-        ["Cairn.App"] = ["Cairn.BackupService", "Cairn.Cli", "Cairn.Csi", "Cairn.Monitor", "Cairn.Nbd", "Cairn.Osd", "Cairn.S3"],
+        ["Cairn.Web"] = ["Cairn.Admin", "Cairn.Daemons"],
+        ["Cairn.App"] =
+            ["Cairn.BackupService", "Cairn.Cli", "Cairn.Csi", "Cairn.Monitor", "Cairn.Nbd", "Cairn.Osd", "Cairn.S3", "Cairn.Web"],
     };
 
     /// <summary>The pure projects: all of <c>src/core</c>.</summary>

@@ -3,7 +3,7 @@ namespace Cairn.Architecture.Tests;
 /// <summary>The source files of the repository, excluding build output.</summary>
 internal static class SourceTree
 {
-    private static readonly string[] GeneratedDirectories = ["bin", "obj", "artifacts", ".git"];
+    private static readonly string[] GeneratedDirectories = ["bin", "obj", "artifacts", "node_modules", ".git"];
 
     /// <summary>The paths relative to the repository root.</summary>
     public static IReadOnlyList<string> Files { get; } = [.. EnumerateFiles(ProjectFile.Root).Order(StringComparer.Ordinal)];

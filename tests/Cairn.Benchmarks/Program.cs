@@ -4,7 +4,8 @@ using Cairn.Benchmarks.Crush;
 // "speed" runs a quick CRUSH benchmark, "pg" one of the PG write path, and "crc" one of checksums. "sizes" prints the encoded size of a
 // map, "map RACKS HOSTS OSDS" prints a map text for crushtool, and "mon OSDS" measures the load of a large cluster on its leader.
 // "catalog CONF VOLUMES MONITOR_PID" measures volume commands on a running cluster, and "leases CAIRN" locks and notifications on
-// one of its own. "fill CONF BUCKET KEY COUNT" adds keys to an S3 bucket. Any other arguments go to BenchmarkDotNet.
+// one of its own. "fill CONF BUCKET KEY COUNT" adds keys to an S3 bucket. "web CAIRN CONF" measures the console of a dev
+// cluster. Any other arguments go to BenchmarkDotNet.
 switch (args)
 {
     case ["pg"]:
@@ -22,6 +23,9 @@ switch (args)
         break;
     case ["fill", var conf, var bucket, var key, var count]:
         await Cairn.Benchmarks.Buckets.BucketLoader.FillAsync(conf, bucket, key, int.Parse(count));
+        break;
+    case ["web", var executable, var conf]:
+        Environment.ExitCode = await new Cairn.Benchmarks.Web.ConsoleBenchmark(executable, conf, Console.Out).RunAsync() ? 0 : 1;
         break;
     case ["crc"]:
         Cairn.Benchmarks.Checksums.Crc32CQuickBenchmark.Print(Console.Out);

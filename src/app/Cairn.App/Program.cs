@@ -12,6 +12,7 @@ using Cairn.Monitor.Hosting;
 using Cairn.Nbd.Commands;
 using Cairn.Osd.Commands;
 using Cairn.S3.Hosting;
+using Cairn.Web.Hosting;
 
 EscapingTextWriter.Install();
 if (args is ["--version"])
@@ -20,7 +21,12 @@ if (args is ["--version"])
     return 0;
 }
 
-SystemTrustStore.Disable();
+// The console connects to an OpenID Connect provider.
+if (CurrentProcess.Name != "cairn-web")
+{
+    SystemTrustStore.Disable();
+}
+
 switch (CurrentProcess.Name)
 {
     case "cairn-osd":
@@ -37,6 +43,8 @@ switch (CurrentProcess.Name)
         return await RunDaemonAsync(S3CommandLine.Build(), TimeSpan.FromSeconds(10));
     case "cairn-backup":
         return await RunDaemonAsync(BackupCommandLine.Build(), TimeSpan.FromSeconds(10));
+    case "cairn-web":
+        return await RunDaemonAsync(WebCommandLine.Build(), TimeSpan.FromSeconds(10));
     default:
         return await CommandLine.RunAsync(args, StandardOutput.OpenText(), Console.Error);
 }

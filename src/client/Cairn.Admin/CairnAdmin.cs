@@ -15,6 +15,7 @@ using Cairn.Admin.S3;
 using Cairn.Admin.Status;
 using Cairn.Admin.Support;
 using Cairn.Admin.Volumes;
+using Cairn.Admin.Web;
 using Cairn.Client;
 using Cairn.Common;
 
@@ -54,6 +55,9 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <summary>Long operations, which the monitors run: draining, replacing and removing OSDs and hosts.</summary>
     public OperationAdmin Operations => new(_connection);
 
+    /// <summary>What changes would do, before they are made.</summary>
+    public PreviewAdmin Previews => new(_connection);
+
     /// <summary>Pools.</summary>
     public PoolAdmin Pools => new(_connection);
 
@@ -87,14 +91,17 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <summary>The users, keys, quotas and buckets of the S3 gateway.</summary>
     public S3Admin S3 => new(_connection);
 
+    /// <summary>Access to the web console.</summary>
+    public WebAdmin Web => new(_connection);
+
     /// <summary>Benchmarks.</summary>
     public BenchAdmin Bench => new(_connection);
 
     /// <summary>
     /// Returns an object that makes all calls on behalf of a user: the user's capabilities apply, and the cluster log names both clients.
-    /// This client needs the mon capability <c>profile gateway user=NAME</c>. Objects, volumes and the CA key cannot be accessed that way.
+    /// This client needs the mon capability <c>profile gateway user=NAME</c>. Secrets and the CA key cannot be accessed that way.
     /// </summary>
-    /// <remarks>The result shares this object's connections. It is cheap, and does not need to be disposed.</remarks>
+    /// <remarks>The result is cheap. It opens connections of its own only for objects and volumes, and must then be disposed.</remarks>
     /// <param name="user">A client name, such as "client.alice".</param>
     public CairnAdmin ActAs(string user) => EntityName.TryParse(user, out EntityName name) && name.Type == EntityType.Client
         ? new(_connection.ActAs(user))

@@ -18,7 +18,7 @@ public sealed class EmbeddedCluster : IAsyncDisposable, IDisposable
         trap : PIPE; directory=$1; shift
         # NuGet makes the file executable only for the user who has restored the package.
         (cd "$directory" && [ ! -x cairn ] && cp cairn copy && chmod 700 copy && mv copy cairn) 2>&1
-        cairn dev up --dir "$directory/cluster" "$@" </dev/null 2>&1; echo "exit status $?"
+        cairn dev up --no-web --dir "$directory/cluster" "$@" </dev/null 2>&1; echo "exit status $?"
         cat >/dev/null
         cairn dev kill all --dir "$directory/cluster" >/dev/null 2>&1; rm -rf "$directory"
         """;

@@ -18,13 +18,13 @@ public sealed class VolumeViewTests
     [InlineData(VolumeOperation.Shrink, false, "shrink interrupted")]
     public void The_state_shows_whether_an_operation_is_running(VolumeOperation operation, bool isRunning, string expected) =>
         Assert.Equal(
-            expected, VolumeView.GetState(new(Db with { Operation = operation, Users = isRunning ? [Runner] : [] }, null)));
+            expected, GetState(new(Db with { Operation = operation, Users = isRunning ? [Runner] : [] }, null)));
 
     [Fact]
     public void The_state_shows_damage_and_a_wait_that_the_map_does_not_explain()
     {
-        Assert.Equal("damaged: no parent", VolumeView.GetState(new(Db with { Damage = "no parent" }, null)));
-        Assert.Equal("waiting: an OSD is full", VolumeView.GetState(new(Db with { WaitReason = "an OSD is full" }, null)));
+        Assert.Equal("damaged: no parent", GetState(new(Db with { Damage = "no parent" }, null)));
+        Assert.Equal("waiting: an OSD is full", GetState(new(Db with { WaitReason = "an OSD is full" }, null)));
     }
 
     [Theory]
@@ -43,4 +43,6 @@ public sealed class VolumeViewTests
     [Fact]
     public void Snapshot_times_have_a_zone() =>
         Assert.Matches(@"T\d\d:\d\d:\d\d[+-]\d\d:\d\d$", Admin.UnitFormatter.FormatTimestamp(1));
+
+    private static string GetState(Admin.Volumes.VolumeReport report) => VolumeView.From(report).State;
 }

@@ -28,6 +28,7 @@ public sealed class TestCluster : IAsyncDisposable
             await cluster.CairnAsync(
                 [
                     "dev", "up", "--dir", cluster.DataDirectory, "--mons", $"{mons}", "--osds", $"{osds}", "--address", cluster.Address,
+                    "--no-web",
                     .. Timers.With(settings).SelectMany(static s => new[] { "--set", s }),
                 ]);
             return cluster;

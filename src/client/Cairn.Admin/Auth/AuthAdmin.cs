@@ -200,6 +200,45 @@ public sealed class AuthAdmin
         (await ListAsync(client, cancellationToken)).FirstOrDefault(c => c.Entity == client)
         ?? throw new AdminException(ErrorCode.ClientNotFound, $"{client} does not exist");
 
+    /// <summary>
+    /// Changes the grants of a service's client, and creates it if necessary. Capabilities can only be replaced as a whole, so this starts
+    /// again if another command has changed them since they were read.
+    /// </summary>
+    internal async Task EditGrantsAsync(
+        string client, Func<string[], IEnumerable<string>> editMon, Func<string[], IEnumerable<string>> editOsd, CancellationToken token)
+    {
+        static string[] Split(string? caps) =>
+            (caps ?? "").Split([',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        while (true)
+        {
+            ClientCaps? old = (await _monitors.GetMapAsync(token)).Auth.GetValueOrDefault(client);
+            (string[] mon, string[] osd) = ([.. editMon(Split(old?.Mon))], [.. editOsd(Split(old?.Osd))]);
+            if (old is not null && mon.SequenceEqual(Split(old.Mon).Distinct()) && osd.SequenceEqual(Split(old.Osd).Distinct()))
+            {
+                return;
+            }
+
+            try
+            {
+                ClientCapabilities caps = new(string.Join(", ", mon), string.Join(", ", osd));
+                await (old is null ? AddClientAsync(client, caps, token) : _monitors.ApplyAsync(
+                    new()
+                    {
+                        AuthCaps = new()
+                        {
+                            Entity = client, Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
+                            Expected = new() { Mon = old.Mon, Osd = old.Osd },
+                        },
+                    },
+                    token));
+            }
+            catch (AdminException e) when (e.Reason == (old is null ? ErrorCode.AlreadyExists : ErrorCode.ConcurrentChange))
+            {
+                // A concurrent command has created or changed it.
+            }
+        }
+    }
+
     private static ulong ParseId(string text) => CredentialIds.TryParse(text, out ulong id)
         ? id
         : throw new AdminException(ErrorCode.InvalidArgument, $"invalid ID '{text}': expected 16 hexadecimal digits from 'cairn auth ls'");
@@ -257,10 +296,10 @@ public sealed class AuthAdmin
 
     /// <summary>Gives this host a certificate of a client that runs on several hosts, unless it has a valid one.</summary>
     internal async Task<IssuedCertificate> IssueForServiceAsync(
-        string client, string? tlsDirectory, CancellationToken token, bool ifNeeded = true)
+        string client, string? tlsDirectory, CancellationToken token, bool ifNeeded = true, IReadOnlyList<string>? hosts = null)
     {
         IssuedCertificate issued = await IssueAsync(
-            new CertificateRequest(EntityName.Parse(client), [], KeepOld: true),
+            new CertificateRequest(EntityName.Parse(client), hosts ?? [], KeepOld: true),
             new(TlsDirectory, tlsDirectory, IfNeeded: ifNeeded), token);
         PemFile.WriteTrustedCas(issued.TlsDirectory, TrustedCas.Read(TlsDirectory));
         return issued;

@@ -75,11 +75,11 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
     }
 
     /// <summary>Connects a new client for the data path, which the caller disposes.</summary>
-    public Task<CairnClient> ConnectClientAsync(CancellationToken cancellationToken)
-    {
-        ThrowIfActingForUser("access objects or volumes");
-        return AwaitAsync(CairnClient.ConnectAsync(options with { Config = Config }, cancellationToken));
-    }
+    public Task<CairnClient> ConnectClientAsync(CancellationToken cancellationToken) =>
+        AwaitAsync(CairnClient.ConnectAsync(options with { Config = Config, User = User }, cancellationToken));
+
+    /// <summary>Subscribes to the maps, which also makes this connection follow changes of the monitors, the CA and its key.</summary>
+    public void Subscribe(IMapSink sink) => Session.Subscribe(null, sink);
 
     /// <summary>Returns the shared client for the data path.</summary>
     public async Task<CairnClient> GetClientAsync(CancellationToken cancellationToken)

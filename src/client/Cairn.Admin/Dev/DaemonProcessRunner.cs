@@ -10,7 +10,8 @@ internal static class DaemonProcessRunner
     {
         Directory.CreateDirectory(Path.GetDirectoryName(cluster.GetLogPath(daemon))!);
         // Both the shell and setsid exec, so the PID that we get is the daemon's.
-        string[] command = daemon.IsGateway ? [ClusterDiscovery.FindExecutable("cairn-s3"), "--http", $"{DevGateway.GetAddress(cluster)}"]
+        string[] command = daemon.IsService
+            ? [ClusterDiscovery.FindExecutable($"cairn-{daemon.Name}"), "--http", $"{DevServices.GetAddress(cluster, daemon.Name)}"]
             : [ClusterDiscovery.FindExecutable(daemon.IsMonitor ? "cairn-mon" : "cairn-osd"), "--id", daemon.Id];
         ProcessStartInfo start = new(
             "/bin/sh",

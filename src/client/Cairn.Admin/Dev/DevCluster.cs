@@ -24,7 +24,9 @@ internal sealed record DevCluster
 
     public IEnumerable<DevDaemon> Monitors => Daemons.Where(d => d.IsMonitor);
 
-    public IEnumerable<DevDaemon> Osds => Daemons.Where(d => !d.IsMonitor && !d.IsGateway);
+    public IEnumerable<DevDaemon> Osds => Daemons.Where(d => !d.IsMonitor && !d.IsService);
+
+    public bool Has(string name) => Daemons.Any(d => d.Name == name);
 
     public string GetLogPath(DevDaemon daemon) => Path.Combine(RootDirectory, "log", daemon.Name + ".log");
 

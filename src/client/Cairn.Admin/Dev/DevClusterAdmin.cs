@@ -21,7 +21,7 @@ public sealed class DevClusterAdmin
     public bool IsDefault => DevClusterPointerFile.Find()?.RootDirectory == _cluster.RootDirectory;
 
     /// <summary>A shell script that points S3 clients at the cluster's gateway, or null if there is none.</summary>
-    public string? S3Environment => _cluster.Daemons.Any(static d => d.IsGateway) ? DevGateway.GetEnvironmentPath(_cluster) : null;
+    public string? S3Environment => _cluster.Has(DevServices.S3) ? DevServices.GetEnvironmentPath(_cluster) : null;
 
     /// <summary>Opens an existing cluster.</summary>
     /// <param name="directory">Its directory, or null for the default cluster.</param>
@@ -38,12 +38,12 @@ public sealed class DevClusterAdmin
     public static async Task<DevClusterAdmin> UpAsync(
         DevClusterOptions options, Action<string>? notify = null, CancellationToken cancellationToken = default)
     {
-        bool LacksGateway(DevCluster existing) => options.S3 && !existing.Daemons.Any(static d => d.IsGateway);
+        string[] services = [.. new[] { options.S3 ? DevServices.S3 : null, options.Web ? DevServices.Web : null }.OfType<string>()];
         DevLauncher launcher = new(notify, Time);
         DevCluster cluster = Find(options.Directory) switch
         {
             null => await CreateAsync(launcher, options, cancellationToken),
-            { } old when old.Daemons.All(static d => d.IsAlive) && !LacksGateway(old) => throw new AdminException(
+            { } old when old.Daemons.All(static d => d.IsAlive) && services.All(old.Has) => throw new AdminException(
                 ErrorCode.DevClusterRunning,
                 $"a dev cluster is already running in {old.RootDirectory}; stop it with 'cairn dev down', or use --dir to create another"),
             { } old => await launcher.StartStoppedDaemonsAsync(old, old.Daemons, cancellationToken),
@@ -53,13 +53,20 @@ public sealed class DevClusterAdmin
             DevClusterPointerFile.Write(cluster);
         }
 
-        if (LacksGateway(cluster))
+        foreach (string service in services.Where(name => !cluster.Has(name)))
         {
-            await DevGateway.SetUpAsync(cluster, cancellationToken);
-            cluster = await launcher.StartStoppedDaemonsAsync(cluster, [new DevDaemon { Name = DevGateway.Name }], cancellationToken);
+            await DevServices.SetUpAsync(cluster, service, cancellationToken);
+            cluster = await launcher.StartStoppedDaemonsAsync(cluster, [new DevDaemon { Name = service }], cancellationToken);
         }
 
         return new DevClusterAdmin(cluster);
+    }
+
+    /// <summary>Creates a link that logs the administrator in to the web console, or returns null if there is none.</summary>
+    public async Task<string?> CreateLoginLinkAsync(CancellationToken cancellationToken = default)
+    {
+        await using CairnAdmin admin = new(CairnClientOptions.FromFile(_cluster.ConfPath, "client.admin"));
+        return _cluster.Has(DevServices.Web) ? (await admin.Web.CreateLoginLinkAsync(cancellationToken: cancellationToken)).Url : null;
     }
 
     /// <summary>Gets the state of each process.</summary>
@@ -131,7 +138,7 @@ public sealed class DevClusterAdmin
         // OSDs stop before the monitors, because they need the monitors to mark them down.
         string[] killed =
         [
-            .. await StopAsync(S3Environment is null ? [] : [DevGateway.Name], cancellationToken),
+            .. await StopAsync(_cluster.Daemons.Where(static d => d.IsService).Select(static d => d.Name), cancellationToken),
             .. await StopAsync(["osds"], cancellationToken), .. await StopAsync(["mons"], cancellationToken),
         ];
         purge ??= _cluster.OwnsDirectory;

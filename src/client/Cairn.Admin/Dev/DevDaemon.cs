@@ -19,7 +19,7 @@ internal sealed record DevDaemon
     public bool IsMonitor => Name.StartsWith("mon.", StringComparison.Ordinal);
 
     [JsonIgnore]
-    public bool IsGateway => Name == DevGateway.Name;
+    public bool IsService => Name is DevServices.S3 or DevServices.Web;
 
     [JsonIgnore]
     public string Id => Name[(Name.IndexOf('.', StringComparison.Ordinal) + 1)..];

@@ -99,11 +99,15 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     public async Task<DevCluster> StartStoppedDaemonsAsync(
         DevCluster cluster, IEnumerable<DevDaemon> daemons, CancellationToken cancellationToken)
     {
-        ILookup<bool, DevDaemon> dead = daemons.Where(d => !d.IsAlive).ToLookup(d => d.IsGateway);
+        ILookup<bool, DevDaemon> dead = daemons.Where(d => !d.IsAlive).ToLookup(d => d.IsService);
         cluster = StartDaemons(await StartStorageAsync(cluster, [.. dead[false]], cancellationToken), dead[true]);
-        await WaitUntilAsync(
-            cluster, dead[true], "the S3 gateway to listen",
-            async _ => !dead.Contains(true) || await DevGateway.IsListeningAsync(cluster, cancellationToken), cancellationToken);
+        foreach (DevDaemon service in dead[true])
+        {
+            await WaitUntilAsync(
+                cluster, [service], $"cairn-{service.Name} to listen",
+                _ => DevServices.IsListeningAsync(cluster, service.Name, cancellationToken), cancellationToken);
+        }
+
         return cluster;
     }
 

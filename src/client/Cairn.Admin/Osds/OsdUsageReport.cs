@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.Wire;
 
@@ -10,7 +11,11 @@ public sealed record OsdUsageReport(IReadOnlyList<OsdUsage> Osds, ulong Capacity
         [
             .. reply.Osds.Select(static o => new OsdUsage(
                 o.Osd_, o.Up ? OsdStatus.Up : OsdStatus.Down, o.In, o.Up && o.Stat is { Full: true }, o.CrushWeight, o.Reweight,
-                o.Stat?.CapacityBytes ?? 0, o.Stat?.UsedBytes ?? 0, o.Stat?.StoredBytes ?? 0, o.Stat?.AvailableBytes ?? 0, o.Pgs)),
+                o.Stat?.CapacityBytes ?? 0, o.Stat?.UsedBytes ?? 0, o.Stat?.StoredBytes ?? 0, o.Stat?.AvailableBytes ?? 0, o.Pgs)
+            {
+                InMaintenance = o.InMaintenance, ReadErrors = o.Stat?.ReadErrors ?? 0,
+                CommitLatencyMs = (o.Stat?.CommitLatencyUs ?? 0) / 1000.0,
+            }),
         ],
         reply.CapacityBytes,
         reply.UsedBytes,
@@ -22,7 +27,20 @@ public sealed record OsdUsageReport(IReadOnlyList<OsdUsage> Osds, ulong Capacity
 /// <param name="StoredBytes">The size of its objects, without metadata and garbage.</param>
 public sealed record OsdUsage(
     int Id, OsdStatus Status, bool In, bool Full, double CrushWeight, double Reweight, ulong CapacityBytes, ulong UsedBytes,
-    ulong StoredBytes, ulong AvailableBytes, uint Pgs);
+    ulong StoredBytes, ulong AvailableBytes, uint Pgs)
+{
+    /// <summary>Whether its host is in maintenance mode.</summary>
+    [JsonIgnore]
+    public bool InMaintenance { get; init; }
+
+    /// <summary>See <see cref="OsdLatency.ReadErrors"/>.</summary>
+    [JsonIgnore]
+    public ulong ReadErrors { get; init; }
+
+    /// <summary>See <see cref="OsdLatency.CommitLatencyMs"/>.</summary>
+    [JsonIgnore]
+    public double CommitLatencyMs { get; init; }
+}
 
 /// <summary>The latencies of each OSD, for finding a slow disk or network link.</summary>
 public sealed record OsdLatencyReport(IReadOnlyList<OsdLatency> Osds)

@@ -23,7 +23,10 @@ public sealed class PoolAdmin
     /// <summary>Creates a pool.</summary>
     /// <param name="force">Whether to proceed even if there are too few OSDs to place all replicas.</param>
     public Task<CommandOutcome> CreateAsync(
-        string name, PoolLayout? layout = null, bool force = false, CancellationToken cancellationToken = default)
+        string name, PoolLayout? layout = null, bool force = false, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(GetCreateCommand(name, layout, force), cancellationToken);
+
+    internal static Command GetCreateCommand(string name, PoolLayout? layout, bool force)
     {
         if (layout is { PgNum: 0 } or { Size: <= 0 } or { MinSize: <= 0 })
         {
@@ -43,7 +46,7 @@ public sealed class PoolAdmin
                 (PoolKind.Erasure, (uint)erasure.DataShards, (uint)(erasure.UnitBytes ?? 0), erasure.FailureDomain ?? "");
         }
 
-        return _monitors.ApplyAsync(new() { PoolCreate = create }, cancellationToken);
+        return new() { PoolCreate = create };
     }
 
     /// <summary>Lists the pools by ID.</summary>
@@ -73,7 +76,10 @@ public sealed class PoolAdmin
     /// <param name="value">The new value. Sizes and durations can have units, such as 10GiB or 12h.</param>
     /// <param name="force">Whether to allow a size of 1, or a value that the OSDs cannot currently satisfy.</param>
     public Task<CommandOutcome> SetAsync(
-        string pool, string setting, string value, bool force = false, CancellationToken cancellationToken = default)
+        string pool, string setting, string value, bool force = false, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(GetSetCommand(pool, setting, value, force), cancellationToken);
+
+    internal static Command GetSetCommand(string pool, string setting, string value, bool force)
     {
         long? number = PoolOptions.Find(setting)?.Unit switch
         {
@@ -81,8 +87,7 @@ public sealed class PoolAdmin
             PoolOptionUnit.Seconds => (long?)QuantityParser.ParseDuration(value)?.TotalSeconds,
             _ => null,
         };
-        PoolSet set = new() { Pool = pool, Variable = setting, Value = number is null ? value : $"{number}", Force = force };
-        return _monitors.ApplyAsync(new() { PoolSet = set }, cancellationToken);
+        return new() { PoolSet = new() { Pool = pool, Variable = setting, Value = number is null ? value : $"{number}", Force = force } };
     }
 
     /// <summary>Gets a pool's settings by name.</summary>
@@ -155,7 +160,15 @@ public sealed record PoolLayout(uint? PgNum = null, int? Size = null, int? MinSi
 /// <param name="ParityShards">m, from 1 to 8: how many shards can be lost.</param>
 /// <param name="UnitBytes">The stripe unit, a power of two from 4 KiB to 1 MiB. The default is 16 KiB.</param>
 /// <param name="FailureDomain">The type of CRUSH bucket that holds at most one shard of an object. The default is "host".</param>
-public sealed record ErasureProfile(int DataShards, int ParityShards, int? UnitBytes = null, string? FailureDomain = null);
+public sealed record ErasureProfile(int DataShards, int ParityShards, int? UnitBytes = null, string? FailureDomain = null)
+{
+    /// <summary>Parses a profile such as "4+2".</summary>
+    /// <exception cref="AdminException">The text has another form.</exception>
+    public static ErasureProfile Parse(string text) =>
+        text.Split('+') is [var data, var parity] && byte.TryParse(data, out byte k) && byte.TryParse(parity, out byte m) ? new(k, m)
+            : throw new AdminException(
+                ErrorCode.Usage, $"invalid profile '{text}': expected the numbers of data and parity shards, such as 4+2");
+}
 
 /// <summary>A pool. A quota of 0 means no limit.</summary>
 /// <param name="CreatedIn">The map epoch in which it was created.</param>

@@ -56,11 +56,7 @@ public sealed class S3Admin
             .Append(data.PoolId).ToHashSetAsync(null, cancellationToken);
         IEnumerable<string> grants = (await _monitors.GetMapAsync(cancellationToken)).Pools.Values.Where(pool => used.Contains(pool.Id))
             .Select(static pool => $"allow rw pool={pool.Name} namespace={BucketStore.Name}").Prepend($"allow rw pool={BucketStore.Name}");
-        ClientCapabilities caps = new(
-            "allow rx",
-            string.Join(", ", grants.Union((existing?.Osd ?? "").Split(", ", StringSplitOptions.RemoveEmptyEntries))));
-        await (existing is null ? auth.AddClientAsync(Client, caps, cancellationToken)
-            : auth.SetCapabilitiesAsync(Client, caps, cancellationToken: cancellationToken));
+        await auth.EditGrantsAsync(Client, static _ => ["allow rx"], grants.Union, cancellationToken);
 
         // The key for SSE-S3 is a secret of the client, so a new client has none.
         await store.Catalog.ConfigureAsync(
@@ -151,6 +147,21 @@ public sealed class S3Admin
                    user.Name, buckets.Count(), buckets.Sum(static b => b.Objects), buckets.Sum(static b => b.Bytes), user.Quota),
         ];
     }
+
+    /// <summary>Lists up to 1000 objects and common prefixes of a bucket, with "/" as the delimiter.</summary>
+    /// <param name="after">The last key of the previous page.</param>
+    public Task<S3ObjectPage> ListObjectsAsync(
+        string bucket, string prefix = "", string after = "", CancellationToken cancellationToken = default) => RunAsync(
+        async store =>
+        {
+            BucketListing page = await store.Open(await GetBucketAsync(store, bucket, cancellationToken))
+                .ListAsync(new(ListingKind.Objects, 1000, prefix, "/", after), cancellationToken);
+            IEnumerable<S3ObjectInfo> objects = page.Items.Select(static item => item.Object is { } found
+                ? new S3ObjectInfo(item.Key, found.Size, DateTimeOffset.FromUnixTimeMilliseconds(found.ModifiedMs), found.Etag)
+                : new S3ObjectInfo(item.Key, null, null, null));
+            return new S3ObjectPage([.. objects], page.IsTruncated);
+        },
+        cancellationToken);
 
     /// <summary>Lists the open multipart uploads of a bucket. Their parts take space until they are aborted.</summary>
     public Task<IReadOnlyList<S3UploadInfo>> ListUploadsAsync(string bucket, CancellationToken cancellationToken = default) =>

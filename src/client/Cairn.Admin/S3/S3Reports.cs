@@ -23,6 +23,12 @@ public sealed record S3Credentials(string User, string AccessKey, string SecretK
 public sealed record S3BucketInfo(
     string Name, string Owner, DateTimeOffset Created, string Versioning, long Objects, long Bytes, S3Quota Quota);
 
+/// <summary>An object, or a common prefix, which has only a key.</summary>
+public sealed record S3ObjectInfo(string Key, long? Bytes, DateTimeOffset? Modified, string? Etag);
+
+/// <summary>A page of a listing, in the order of the keys' UTF-8 bytes.</summary>
+public sealed record S3ObjectPage(IReadOnlyList<S3ObjectInfo> Objects, bool IsTruncated);
+
 /// <summary>The usage of all buckets of a user.</summary>
 public sealed record S3UserUsage(string User, int Buckets, long Objects, long Bytes, S3Quota Quota);
 

@@ -43,6 +43,11 @@ public sealed class ClusterAdmin
         return _monitors.CallAsync((monitor, call) => monitor.ReportProblemsAsync(report, call), cancellationToken);
     }
 
+    /// <summary>Adds an s3, backup or scrub command to the cluster log. The client must be allowed to make the change.</summary>
+    /// <param name="commandLine">The equivalent command, such as "s3 user rm bob".</param>
+    public Task AuditAsync(string commandLine, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(new() { AuditRecord = new() { CommandLine = commandLine } }, cancellationToken);
+
     /// <summary>Mutes a health check, so that it does not affect the cluster's health status.</summary>
     /// <param name="duration">Zero means no time limit.</param>
     /// <param name="sticky">Whether the check stays muted even if it gets worse, or clears and recurs.</param>

@@ -122,37 +122,15 @@ public sealed class BackupAdmin
         }
     }
 
-    /// <summary>Capabilities can only be replaced as a whole, so this repeats until a concurrent change has not dropped ours.</summary>
-    private async Task GrantAsync((string Name, bool Writes)[] pools, CancellationToken token)
+    private Task GrantAsync((string Name, bool Writes)[] pools, CancellationToken token)
     {
         string[] GetGrants(string profile) =>
         [
             .. pools.Select(p => $"profile {profile} pool={p.Name}"),
             .. pools.Where(static p => p.Writes).Select(static p => $"profile volumes pool={p.Name}"),
         ];
-        static string Add(string? caps, string[] grants) => string.Join(
-            ", ", (caps ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Union(grants));
-        AuthAdmin auth = new(_monitors);
-        while (true)
-        {
-            ClientInfo? old = (await auth.ListClientsAsync(token)).FirstOrDefault(static info => info.Entity == Client);
-            ClientCapabilities caps = new(
-                Add(old?.Mon, ["allow rx", .. GetGrants("volumes-backup")]),
-                Add(old?.Osd, [$"allow rw pool={BackupCatalog.PoolName}", .. GetGrants("volumes-read-only")]));
-            if (old is not null && (Add(old.Mon, []), Add(old.Osd, [])) == (caps.Mon, caps.Osd))
-            {
-                return;
-            }
-
-            try
-            {
-                await (old is null ? auth.AddClientAsync(Client, caps, token)
-                    : auth.SetCapabilitiesAsync(Client, caps, cancellationToken: token));
-            }
-            catch (AdminException e) when (e.Reason == ErrorCode.AlreadyExists && old is null)
-            {
-                // A concurrent command has created it.
-            }
-        }
+        return new AuthAdmin(_monitors).EditGrantsAsync(
+            Client, mon => mon.Union(["allow rx", .. GetGrants("volumes-backup")]),
+            osd => osd.Union([$"allow rw pool={BackupCatalog.PoolName}", .. GetGrants("volumes-read-only")]), token);
     }
 }

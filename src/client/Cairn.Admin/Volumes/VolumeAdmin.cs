@@ -70,12 +70,12 @@ public sealed class VolumeAdmin
             : (IEnumerable<string>)[pool])
         {
             VolumePool volumes = await OpenPoolAsync(name, cancellationToken);
-            string? problem = GetPoolProblem(map, name);
+            Lazy<string?> problem = new(() => GetPoolProblem(map, name)); // It maps every PG, and many pools have no volumes.
             try
             {
                 List<VolumeInfo> found = await LimitDuringOutageAsync(
                     name, problem, volumes.ListAsync(cancellationToken).ToListAsync(cancellationToken).AsTask(), cancellationToken);
-                all.AddRange(found.OrderBy(static v => v.Name, StringComparer.Ordinal).Select(v => new VolumeReport(v, problem)));
+                all.AddRange(found.OrderBy(static v => v.Name, StringComparer.Ordinal).Select(v => new VolumeReport(v, problem.Value)));
             }
             catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied && pool is null)
             {
@@ -93,7 +93,7 @@ public sealed class VolumeAdmin
         VolumePool volumes = await OpenPoolAsync(path.Pool, cancellationToken);
         string? problem = GetPoolProblem((await _monitors.GetClientAsync(cancellationToken)).Map, path.Pool);
         VolumeInfo volume =
-            await LimitDuringOutageAsync(path.Pool, problem, volumes.GetAsync(path.Name, cancellationToken), cancellationToken);
+            await LimitDuringOutageAsync(path.Pool, new(problem), volumes.GetAsync(path.Name, cancellationToken), cancellationToken);
         VolumeReport report = new(volume, problem) { LockOwners = [.. volumes.GetLockOwners(volume)] };
         TimeSpan timeout = problem is null ? UsageTimeout : OutageTimeout;
         IReadOnlyList<SnapshotUsage>? usage = !countSpace ? null : await TryCountAsync(
@@ -301,15 +301,16 @@ public sealed class VolumeAdmin
     }
 
     /// <summary>Awaits a read from a pool. During an outage the wait has a timeout, so that the user finds out what is wrong.</summary>
-    private async Task<T> LimitDuringOutageAsync<T>(string pool, string? problem, Task<T> reading, CancellationToken cancellationToken)
+    private async Task<T> LimitDuringOutageAsync<T>(string pool, Lazy<string?> problem, Task<T> reading, CancellationToken token)
     {
         try
         {
-            return await reading.WaitAsync(problem is null ? Timeout.InfiniteTimeSpan : OutageTimeout, _monitors.Time, cancellationToken);
+            return await reading.WaitAsync(OutageTimeout, _monitors.Time, token);
         }
         catch (TimeoutException)
         {
-            throw new AdminException(ErrorCode.PgUnavailable, $"cannot list the volumes in pool '{pool}': {problem}");
+            return problem.Value is null ? await reading.WaitAsync(token)
+                : throw new AdminException(ErrorCode.PgUnavailable, $"cannot list the volumes in pool '{pool}': {problem.Value}");
         }
     }
 

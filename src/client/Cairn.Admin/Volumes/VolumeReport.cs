@@ -22,4 +22,33 @@ public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
     /// <summary>Whether the volume is intact, and no operation has left its content incomplete.</summary>
     public bool IsReadable =>
         Volume is { Damage.Length: 0, Operation: VolumeOperation.None or VolumeOperation.Shrink or VolumeOperation.Flatten };
+
+    /// <summary>Returns "ok", or what is unfinished, damaged or blocked, and the role of a mirrored Volume.</summary>
+    public string GetState(DateTimeOffset now)
+    {
+        (string? running, string? noun) = Volume.Operation switch
+        {
+            VolumeOperation.None => (null, null),
+            VolumeOperation.Import => ("being imported", "import"),
+            VolumeOperation.ImportDiff => ("importing a diff", "diff import"),
+            VolumeOperation.Restore => ("being restored", "restore"),
+            VolumeOperation.Shrink => ("being shrunk", "shrink"),
+            _ => ("being flattened", "flatten"),
+        };
+        string? operation = noun is null || Volume.Users.Any(static u => u.RunsOperation) ? running : $"{noun} interrupted";
+        string?[] parts =
+        [
+            Volume.Damage.Length > 0 ? $"damaged: {Volume.Damage}" : IsReadable ? operation : $"unavailable: {operation}",
+            Volume.MirrorRole switch
+            {
+                MirrorRole.None => null,
+                MirrorRole.Standby when Volume.Synchronized is { } at => "standby, lag "
+                    + UnitFormatter.FormatDuration(TimeSpan.FromSeconds(Math.Max(0, (long)(now - at).TotalSeconds))),
+                MirrorRole.Ready => "ready for promotion",
+                var role => role.ToString().ToLowerInvariant(),
+            },
+            PoolProblem ?? (Volume.WaitReason.Length > 0 ? $"waiting: {Volume.WaitReason}" : null),
+        ];
+        return string.Join("; ", parts.OfType<string>().DefaultIfEmpty("ok"));
+    }
 }

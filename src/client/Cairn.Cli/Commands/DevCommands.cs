@@ -22,6 +22,16 @@ internal static class DevCommands
         }
     }
 
+    private static Parameter<(bool S3, bool Web)> Services
+    {
+        get
+        {
+            Parameter<bool> s3 = Flag("--s3", "Also start an S3 gateway, and create a user for it.");
+            Parameter<bool> noWeb = Flag("--no-web", "Do not start the web console.");
+            return Combine([s3, noWeb], cli => (s3.Get(cli), !noWeb.Get(cli)));
+        }
+    }
+
     private static Parameter<string[]> Names => Texts("name", "Daemon names, such as osd.2 or mon.a, or one of 'all', 'osds' and 'mons'.");
 
     public static Command Create() => Group(
@@ -34,9 +44,9 @@ internal static class DevCommands
             Integer("--osds", "Number of OSDs. Each is placed on its own CRUSH host.", 4, 0, 64), Directory,
             Text("--address IP", "Loopback address that the daemons listen on. Default: a random address in 127.0.0.0/8."),
             Texts("--set NAME=VALUE", "Set a configuration option for the new cluster. Can be repeated."),
-            Flag("--s3", "Also start an S3 gateway, and create a user for it."),
-            (cli, mons, osds, directory, address, set, s3) =>
-                UpAsync(cli, new DevClusterOptions(directory, mons, osds, address, ParseSettings(set), s3))),
+            Services,
+            (cli, mons, osds, directory, address, set, with) =>
+                UpAsync(cli, new DevClusterOptions(directory, mons, osds, address, ParseSettings(set), with.S3, with.Web))),
         Define("status", "Show the processes of the dev cluster. Exits with a nonzero status if any process is not running.", Cluster,
             (cli, cluster) =>
         {
@@ -92,6 +102,7 @@ internal static class DevCommands
     {
         long started = cli.Time.GetTimestamp();
         DevClusterAdmin cluster = await DevClusterAdmin.UpAsync(options, cli.IsJson ? null : cli.Output.WriteLine, cli.Token);
+        string? link = options.Web && !cli.IsJson ? await cluster.CreateLoginLinkAsync(cli.Token) : null;
         await cli.Show(cluster.GetStatus(), s =>
         [
             $"cluster started in {FormatDuration(cli.Time.GetElapsedTime(started))}\n",
@@ -103,6 +114,8 @@ internal static class DevCommands
             $"  cairn dev kill osd.0           # logs: {Path.Combine(s.Directory, "log")}",
             .. cluster.S3Environment is { } script ? [$"  . {script} && aws s3 mb s3://mine"] : (string[])[],
             "  cairn dev down",
+            .. link is null ? (string[])[]
+                : [$"\nThe web console is at {link.Split('#')[0]}. This link logs you in once; 'cairn web login' creates another:", link],
         ]);
     }
 }

@@ -62,7 +62,7 @@ internal static class PoolCommands
         Parameter<string> rule = Text("--rule", "CRUSH rule name.");
         Parameter<ErasureProfile?> erasure =
             Value<ErasureProfile?>(
-                "--erasure K+M", "Store K data shards and M parity shards instead of replicas, such as 4+2.", ParseProfile);
+                "--erasure K+M", "Store K data shards and M parity shards instead of replicas, such as 4+2.", ErasureProfile.Parse);
         Parameter<int?> unit = Value<int?>(
             "--unit BYTES", "Stripe unit of an erasure-coded pool. Default: 16KiB.", static text =>
                 (int)Math.Clamp(ParseBytes(text), 1, 1 << 30));
@@ -75,9 +75,4 @@ internal static class PoolCommands
                 : throw Usage("--unit and --failure-domain require --erasure"),
         });
     }
-
-    private static ErasureProfile ParseProfile(string text) =>
-        text.Split('+') is [var data, var parity] && byte.TryParse(data, out byte k) && byte.TryParse(parity, out byte m)
-            ? new ErasureProfile(k, m)
-            : throw Usage($"invalid profile '{text}': expected the numbers of data and parity shards, such as 4+2");
 }

@@ -72,7 +72,7 @@ internal static class CommandLine
             LeaseCommands.Notify, LeaseCommands.Lock,
             PgCommands.Scrub, StatusCommands.Wait, CrushFileCommands.Create(), BalancerCommands.Create(), BenchCommands.Create(),
             ConfigCommands.Create(), AuthCommands.Create(), EncryptionCommands.Create(), EncryptionCommands.CreateSecret(),
-            VmCommands.Create(), BackupCommands.Create(), S3Commands.Create(), DevCommands.Create(),
+            VmCommands.Create(), BackupCommands.Create(), S3Commands.Create(), WebCommands.Create(), DevCommands.Create(),
             CompleteCommand.Create(CreateRootCommand),
         };
         foreach (Option option in GlobalOptions.All)

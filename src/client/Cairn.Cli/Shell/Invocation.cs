@@ -15,6 +15,7 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
         new JsonSerializerOptions(CliJsonContext.Default.Options) { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping });
 
     private CairnAdmin? _admin;
+    private CairnAdmin? _userAdmin;
 
     public static JsonSerializerOptions IndentedJson { get; } = new(Json.Options) { WriteIndented = true };
 
@@ -49,7 +50,7 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
 
     public string? User => parsed.GetValue(GlobalOptions.As);
 
-    public CairnAdmin Admin => User is null ? OwnAdmin : OwnAdmin.ActAs(User);
+    public CairnAdmin Admin => User is null ? OwnAdmin : _userAdmin ??= OwnAdmin.ActAs(User);
 
     private CairnAdmin OwnAdmin => (parsed.InvocationConfiguration as Configuration)?.Admin ?? (_admin ??= CreateAdmin(Notify));
 
@@ -91,7 +92,11 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
     public Task ShowAsync(Task<CommandOutcome> change) =>
         ShowAsync(change, static outcome => [outcome.Message.Length > 0 ? outcome.Message : $"applied in epoch {outcome.Epoch}"]);
 
-    public ValueTask DisposeAsync() => _admin?.DisposeAsync() ?? ValueTask.CompletedTask;
+    public async ValueTask DisposeAsync()
+    {
+        await (_userAdmin?.DisposeAsync() ?? ValueTask.CompletedTask);
+        await (_admin?.DisposeAsync() ?? ValueTask.CompletedTask);
+    }
 
     /// <summary>Lets commands share a connection.</summary>
     public sealed class Configuration(CairnAdmin? admin) : InvocationConfiguration

@@ -27,39 +27,11 @@ internal sealed record VolumeView(
             v.Limits.OperationsPerSecond,
             v.Limits.BytesPerSecond,
             string.Join(", ", v.Users.Where(static u => u.OwnsLock).Select(static u => $"{u.Entity} on {u.Host}").Distinct()),
-            GetState(report), v.Origin.Length > 0 ? v.Origin : null, report.Schedule?.Select(static r => $"{r}").ToArray(),
+            report.GetState(TimeProvider.System.GetUtcNow()), v.Origin.Length > 0 ? v.Origin : null,
+            report.Schedule?.Select(static r => $"{r}").ToArray(),
             report.Snapshots?.Select(static s => SnapshotView.From(s.Snapshot, s.ExclusiveBytes)).ToArray(),
             v.HasStrictLock ? "strict" : "takeover",
             v.Labels, v.Users.Count, [.. v.Publications.Select(static p => p.Host)]);
-    }
-
-    public static string GetState(VolumeReport report)
-    {
-        VolumeInfo volume = report.Volume;
-        (string? running, string? noun) = volume.Operation switch
-        {
-            VolumeOperation.None => (null, null),
-            VolumeOperation.Import => ("being imported", "import"),
-            VolumeOperation.ImportDiff => ("importing a diff", "diff import"),
-            VolumeOperation.Restore => ("being restored", "restore"),
-            VolumeOperation.Shrink => ("being shrunk", "shrink"),
-            _ => ("being flattened", "flatten"),
-        };
-        string? operation = noun is null || volume.Users.Any(static u => u.RunsOperation) ? running : $"{noun} interrupted";
-        string?[] parts =
-        [
-            volume.Damage.Length > 0 ? $"damaged: {volume.Damage}" : report.IsReadable ? operation : $"unavailable: {operation}",
-            volume.MirrorRole switch
-            {
-                MirrorRole.None => null,
-                MirrorRole.Standby when volume.Synchronized is { } at => "standby, lag "
-                    + FormatDuration(TimeSpan.FromSeconds(Math.Max(0, (long)(TimeProvider.System.GetUtcNow() - at).TotalSeconds))),
-                MirrorRole.Ready => "ready for promotion",
-                var role => role.ToString().ToLowerInvariant(),
-            },
-            report.PoolProblem ?? (volume.WaitReason.Length > 0 ? $"waiting: {volume.WaitReason}" : null),
-        ];
-        return string.Join("; ", parts.OfType<string>().DefaultIfEmpty("ok"));
     }
 
     public IEnumerable<string> Format() =>
@@ -86,7 +58,7 @@ internal sealed record VolumeStatusView(string Volume, string State, string Lock
     IReadOnlyList<VolumeUserView> Users)
 {
     public static VolumeStatusView From(VolumeReport report) => new(
-        $"{report.Volume}", VolumeView.GetState(report), VolumeView.From(report).Lock,
+        $"{report.Volume}", VolumeView.From(report).State, VolumeView.From(report).Lock,
         [.. report.LockOwners.Select(static o => $"{o.Entity} on {o.Host} since {FormatTimestamp(o.Since.ToUnixTimeMilliseconds())}")],
         [
             .. report.Volume.Users.OrderBy(static u => u.Since).Select(u => new VolumeUserView(

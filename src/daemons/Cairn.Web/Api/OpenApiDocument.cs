@@ -1,0 +1,136 @@
+using System.Text.Json.Nodes;
+using System.Text.Json.Schema;
+using System.Text.Json.Serialization.Metadata;
+using Cairn.Hosting;
+using Cairn.Web.Actions;
+using Cairn.Web.Login;
+using Cairn.Web.Queries;
+
+namespace Cairn.Web.Api;
+
+/// <summary>Describes the API in OpenAPI 3.1, from the tables that serve it. The front end's types are generated from this.</summary>
+internal sealed class OpenApiDocument
+{
+    private const string Introduction = "Log in with the token of a link from 'cairn web login'. Any method other than GET needs the "
+        + $"header '{ApiHandler.CsrfHeader}: 1'. The header Cairn-Age has the age of an answer in seconds. If the answer is the last known "
+        + "state, Cairn-Stale has the reason, percent-encoded.";
+
+    private readonly JsonObject _schemas = [];
+
+    public static string Text => new OpenApiDocument().Build().ToJsonString(new() { WriteIndented = true });
+
+    private static JsonObject Content(JsonNode schema) => new() { ["application/json"] = new JsonObject { ["schema"] = schema } };
+
+    private static JsonObject DescribeText(string description = "") => new() { ["type"] = "string", ["description"] = description };
+
+    private static JsonArray ToArray(IEnumerable<string> items) => new([.. items.Select(static item => JsonValue.Create(item))]);
+
+    private static JsonObject DescribeRequest(ConsoleAction action)
+    {
+        JsonObject fields = new(action.Fields.Select(static field => KeyValuePair.Create<string, JsonNode?>(field.Key, field.Kind switch
+        {
+            FieldKind.Flag => new JsonObject { ["type"] = "boolean", ["description"] = field.Label },
+            FieldKind.List => new JsonObject { ["type"] = "array", ["items"] = DescribeText(field.Label) },
+            _ => DescribeText(field.Label),
+        })));
+        JsonArray required = ToArray(action.Fields.Where(static field => field.IsRequired).Select(static field => field.Key));
+        JsonObject properties = new()
+        {
+            ["arguments"] = new JsonObject { ["type"] = "object", ["properties"] = fields, ["required"] = required },
+            ["confirm"] = DescribeText("The preview's confirm, if it has one."),
+            ["identity"] = DescribeText("The preview's identity, to be refused if the name has come to mean something else."),
+        };
+        return new() { ["type"] = "object", ["properties"] = properties, ["required"] = ToArray(["arguments"]) };
+    }
+
+    private JsonObject Build()
+    {
+        JsonObject paths = new()
+        {
+            ["/api/session"] = new JsonObject
+            {
+                ["get"] = Describe("Show who is logged in, and the actions", typeof(SessionInfo)),
+                ["post"] = Describe("Log in", typeof(SessionInfo), GetSchema(typeof(LoginRequest))),
+                ["delete"] = Describe("Log out", typeof(SessionInfo)),
+            },
+            ["/api/jobs"] = new JsonObject { ["get"] = Describe("List your long actions", typeof(IReadOnlyList<JobInfo>)) },
+        };
+        foreach (ConsoleQuery query in QueryCatalog.All)
+        {
+            JsonObject get = Describe(query.Summary, query.Result);
+            get["parameters"] = new JsonArray(
+                [.. query.Parameters.Select(static name =>
+                    new JsonObject { ["name"] = name, ["in"] = "query", ["schema"] = DescribeText() })]);
+            paths[$"/api/{query.Name}"] = new JsonObject { ["get"] = get };
+        }
+
+        foreach (ConsoleAction action in ActionCatalog.All)
+        {
+            JsonObject run = Describe(action.Title, typeof(JobInfo), DescribeRequest(action));
+            run["responses"]!["202"] = DescribeResponse("It continues; see /api/jobs.", typeof(JobInfo));
+            paths[$"/api/actions/{action.Id}"] = new JsonObject { ["post"] = run };
+            paths[$"/api/actions/{action.Id}/preview"] =
+                new JsonObject { ["post"] = Describe($"Preview: {action.Title}", typeof(ActionPreview), DescribeRequest(action)) };
+        }
+
+        JsonObject cookie = new() { ["type"] = "apiKey", ["in"] = "cookie", ["name"] = SessionRegistry.SecureCookie };
+        return new()
+        {
+            ["openapi"] = "3.1.0",
+            ["info"] = new JsonObject { ["title"] = "Cairn console", ["version"] = ReleaseVersion.Text, ["description"] = Introduction },
+            ["security"] = new JsonArray(new JsonObject { ["session"] = new JsonArray() }),
+            ["paths"] = paths,
+            ["components"] = new JsonObject { ["schemas"] = _schemas, ["securitySchemes"] = new JsonObject { ["session"] = cookie } },
+        };
+    }
+
+    private JsonObject Describe(string summary, Type result, JsonNode? request = null)
+    {
+        JsonObject responses = new()
+        {
+            ["200"] = DescribeResponse("Success.", result),
+            ["default"] = DescribeResponse("An error, with a code from docs/errors.md.", typeof(ApiError)),
+        };
+        JsonObject operation = new() { ["summary"] = summary, ["responses"] = responses };
+        if (request is not null)
+        {
+            operation["requestBody"] = new JsonObject { ["required"] = true, ["content"] = Content(request) };
+        }
+
+        return operation;
+    }
+
+    private JsonObject DescribeResponse(string description, Type type) =>
+        new() { ["description"] = description, ["content"] = Content(GetSchema(type)) };
+
+    private JsonNode GetSchema(Type type) => WebJsonContext.Default.GetTypeInfo(type)!
+        .GetJsonSchemaAsNode(new() { TreatNullObliviousAsNonNullable = true, TransformSchemaNode = MoveToComponents });
+
+    private JsonNode MoveToComponents(JsonSchemaExporterContext context, JsonNode schema)
+    {
+        if (context.TypeInfo.Kind != JsonTypeInfoKind.Object)
+        {
+            // The exporter allows null for a property without a setter.
+            if (context.PropertyInfo is { IsGetNullable: false } && schema is JsonObject && schema["type"] is JsonArray types)
+            {
+                schema["type"] = types[0]!.DeepClone();
+            }
+
+            return schema;
+        }
+
+        string name = context.TypeInfo.Type.Name;
+        if (!_schemas.ContainsKey(name) && schema["properties"] is JsonObject properties)
+        {
+            // The serializer writes every property, except those that it omits when they are null.
+            IEnumerable<string> required = context.TypeInfo.Properties.Where(static p => p is { Get: not null, ShouldSerialize: null })
+                .Select(static p => p.Name);
+            _schemas[name] =
+                new JsonObject { ["type"] = "object", ["properties"] = properties.DeepClone(), ["required"] = ToArray(required) };
+        }
+
+        JsonObject reference = new() { ["$ref"] = $"#/components/schemas/{name}" };
+        return context.PropertyInfo is not { IsGetNullable: true } ? reference
+            : new JsonObject { ["anyOf"] = new JsonArray(reference, new JsonObject { ["type"] = "null" }) };
+    }
+}

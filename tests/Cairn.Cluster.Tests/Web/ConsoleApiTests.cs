@@ -1,0 +1,230 @@
+using System.Buffers.Text;
+using System.Diagnostics;
+using System.Text;
+using System.Text.Json.Nodes;
+using Cairn.Cluster.Tests.Harness;
+using static System.Net.HttpStatusCode;
+
+namespace Cairn.Cluster.Tests.Web;
+
+/// <summary>Tests who can log in to the console, and what they can do through its API.</summary>
+public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<ConsoleFixture>
+{
+    private TestCluster Cluster => fixture.Cluster;
+
+    private ConsoleProcess Console => fixture.Console;
+
+    [Fact]
+    public async Task A_link_logs_in_once_and_cannot_be_altered()
+    {
+        using ApiClient first = new(Console.Url), second = new(Console.Url);
+        string link = await Console.CreateLinkAsync("--user", "client.web-viewer");
+        string statement = link.Split("#login=")[1].Split('.')[0];
+        string forged = Encoding.UTF8.GetString(Base64Url.DecodeFromChars(statement)).Replace("web-viewer", "admin");
+        (await first.RedeemAsync(link.Replace(statement, Base64Url.EncodeToString(Encoding.UTF8.GetBytes(forged))))).Expect(Unauthorized);
+        (await first.RedeemAsync(link[..^9])).Expect(Unauthorized);
+        (await first.GetAsync("overview")).Expect(Unauthorized);
+
+        ApiReply reply = await first.RedeemAsync(link);
+        Assert.Matches("^__Host-.*; secure; samesite=strict; httponly$", reply.Response.Headers.GetValues("Set-Cookie").Single());
+        (await first.GetAsync("overview")).Expect(OK);
+        (await second.RedeemAsync(link)).Expect(Unauthorized, "already been used");
+
+        await using ConsoleProcess restarted = await new ConsoleProcess(Cluster, 7444).StartAsync();
+        using ApiClient third = new(restarted.Url);
+        (await third.RedeemAsync(link)).Expect(Unauthorized, "older than the console");
+    }
+
+    [Fact]
+    public async Task Only_an_administrator_creates_links_for_others_and_only_for_clients_that_are_allowed()
+    {
+        await Cluster.CairnAsync("auth", "issue", "client.web-operator");
+        await Cluster.CairnAsync("auth", "add", "client.web-root", "mon", "allow *");
+        (await Console.LogInAsync("--id", "web-operator")).Dispose();
+        ErrorAssert.Printed(
+            ErrorCode.PermissionDenied,
+            (await Cluster.TryCairnAsync("web", "login", "--id", "web-operator", "--user", "client.web-viewer")).Error, "allow *");
+        ErrorAssert.Printed(
+            ErrorCode.PermissionDenied, (await Cluster.TryCairnAsync("web", "login", "--user", "client.web-root")).Error,
+            "cairn web allow client.web-root");
+    }
+
+    [Theory]
+    [InlineData("web deny client.NAME")]
+    [InlineData("auth caps client.NAME mon")]
+    [InlineData("auth revoke client.NAME")]
+    [InlineData("auth rm client.NAME")]
+    [InlineData("osd blocklist add client.NAME")]
+    public async Task A_session_ends_when_its_rights_are_revoked(string command)
+    {
+        string name = command.Split(' ')[1];
+        await Cluster.CairnAsync("auth", "add", $"client.{name}", "mon", "allow rw");
+        await Cluster.CairnAsync("web", "allow", $"client.{name}");
+        using ApiClient user = await Console.LogInAsync("--user", $"client.{name}");
+        (await user.GetAsync("pools")).Expect(OK);
+        await Cluster.CairnAsync([.. command.Replace("NAME", name).Split(' '), .. name == "caps" ? ["allow r"] : (string[])[]]);
+        await Hang.UntilAsync(() => user.GetAsync("pools"), static reply => reply.Status == Unauthorized);
+    }
+
+    [Fact]
+    public async Task A_revocation_reaches_unused_links_and_a_request_that_has_not_fully_arrived()
+    {
+        await Cluster.CairnAsync("auth", "add", "client.web-slow", "mon", "allow rw");
+        string unused = await Console.CreateLinkAsync("--user", "client.web-slow");
+        using ApiClient slow = await Console.LogInAsync("--user", "client.web-slow"), other = new(Console.Url);
+        System.IO.Pipelines.Pipe body = new();
+        Task<HttpResponseMessage> held = slow.Http.PostAsync("actions/osd-set", new StreamContent(body.Reader.AsStream()));
+        await body.Writer.WriteAsync(Encoding.UTF8.GetBytes(new string(' ', 60_000)));
+        await Cluster.CairnAsync("auth", "revoke", "client.web-slow");
+        await Hang.UntilAsync(() => slow.GetAsync("pools"), static reply => reply.Status == Unauthorized);
+        (await other.RedeemAsync(unused)).Expect(Unauthorized, "revoked");
+        (await other.RedeemAsync(await Console.CreateLinkAsync("--user", "client.web-slow"))).Expect(OK);
+        await body.Writer.WriteAsync("""{"arguments": {"flags": ["noscrub"]}}"""u8.ToArray());
+        await body.Writer.CompleteAsync();
+        Assert.NotEqual(OK, (await held).StatusCode);
+        Assert.DoesNotContain("noscrub", await Cluster.CairnAsync("osd", "dump"));
+    }
+
+    [Fact]
+    public async Task Another_site_cannot_make_a_change()
+    {
+        using ApiClient admin = await Console.LogInAsync();
+        admin.Http.DefaultRequestHeaders.Add("Sec-Fetch-Site", "same-site");
+        (await admin.ActAsync("crash-archive", "{}")).Expect(Forbidden);
+        admin.Http.DefaultRequestHeaders.Clear();
+        ApiReply reply = await admin.ActAsync("crash-archive", "{}");
+        reply.Expect(Forbidden);
+        Assert.StartsWith("default-src 'none'; script-src 'self';", reply.Response.Headers.GetValues("Content-Security-Policy").Single());
+    }
+
+    [Fact]
+    public async Task A_viewer_is_refused_every_change()
+    {
+        await Cluster.CairnAsync("volume", "create", "vms/old", "1MiB");
+        await Cluster.CairnAsync("volume", "rm", "vms/old");
+        using ApiClient admin = await Console.LogInAsync(), viewer = await Console.LogInAsync("--user", "client.web-viewer");
+        Dictionary<string, string> values = new()
+        {
+            ["osd"] = "osd.1", ["osds"] = "osd.1", ["flags"] = "noout", ["host"] = "host1", ["name"] = "host8", ["id"] = "1",
+            ["pool"] = "vms",
+            ["setting"] = "size", ["value"] = "2", ["code"] = "OSD_DOWN", ["who"] = "osd", ["option"] = "osd_max_backfills",
+            ["client"] = "client.web-operator", ["mon"] = "allow *", ["volume"] = "vms/db", ["size"] = "1GiB", ["rules"] = "daily=1",
+            ["snapshot"] = "vms/db@first", ["new"] = "vms/new", ["target"] = "nas", ["backup"] = fixture.Backup, ["policy"] = "p",
+            ["from"] = "vms", ["user"] = "alice", ["key"] = fixture.AccessKey, ["bucket"] = "photos",
+        };
+        await Cluster.CairnAsync("osd", "drain", "osd.4");
+        foreach (JsonNode action in (await viewer.GetAsync("session")).Body["actions"]!.AsArray().Cast<JsonNode>())
+        {
+            string id = (string)action["id"]!;
+            values["volume"] =
+                id switch { "volume-trash-restore" => "vms/old", "volume-create" or "backup-restore" => "vms/new", _ => "vms/db" };
+            string arguments = new JsonObject(
+                from field in action["fields"]!.AsArray()
+                where (bool)field["is_required"]!
+                let value = values[(string)field["key"]!]
+                select KeyValuePair.Create<string, JsonNode?>(
+                    (string)field["key"]!, (string)field["kind"]! == "list" ? new JsonArray(value) : value)).ToJsonString();
+            string? confirm = (string?)(await admin.ActAsync($"{id}/preview", arguments)).Expect(OK)["confirm"];
+            ApiReply reply = await viewer.ActAsync(id, arguments, confirm);
+            if (reply.Status == Accepted)
+            {
+                JsonNode job = await Hang.UntilAsync(
+                    async () => (await viewer.GetAsync("jobs")).Body.AsArray()[^1]!, static job => !(bool)job["is_running"]!);
+                Assert.True((bool)job["has_failed"]! && $"{job["message"]}".Contains("client.web-viewer"), $"{job}");
+            }
+            else
+            {
+                reply.Expect(Forbidden);
+            }
+        }
+
+        Assert.DoesNotContain("web-viewer via", await Cluster.CairnAsync("log"));
+    }
+
+    [Fact]
+    public async Task An_answer_is_shared_only_with_those_who_could_get_it_themselves()
+    {
+        await Cluster.CairnAsync("pool", "create", "team", "--pg-num", "1");
+        await Cluster.CairnAsync(
+            "auth", "add", "client.web-team", "mon", "profile pool-owner pool=team", "osd", "profile pool-owner pool=team");
+        using ApiClient admin = await Console.LogInAsync(), owner = await Console.LogInAsync("--user", "client.web-team");
+        using ApiClient viewer = await Console.LogInAsync("--user", "client.web-viewer");
+        foreach (string query in new[] { "s3", "objects?bucket=photos", "backups", "overview", "history", "log", "volume?path=vms/db" })
+        {
+            (await admin.GetAsync(query)).Expect(OK);
+            (await owner.GetAsync(query)).Expect(Forbidden);
+            (await viewer.GetAsync(query)).Expect(query is "s3" or "objects?bucket=photos" or "backups" ? Forbidden : OK);
+        }
+
+        (await owner.ActAsync("volume-create", "{'volume': 'team/mine', 'size': '1MiB'}")).Expect(OK);
+        (await admin.GetAsync("volumes")).Expect(OK, "vms/db");
+        Assert.Equal("team/mine", (string)(await owner.GetAsync("volumes")).Body.AsArray().Single()!["path"]!);
+    }
+
+    [Fact]
+    public async Task A_destructive_action_needs_the_name_and_spares_another_volume_of_that_name()
+    {
+        const string Arguments = "{'volume': 'vms/reused'}";
+        using ApiClient admin = await Console.LogInAsync();
+        await Cluster.CairnAsync("volume", "create", "vms/reused", "1MiB");
+        string identity = (string)(await admin.ActAsync("volume-rm/preview", Arguments)).Expect(OK)["identity"]!;
+        (await admin.ActAsync("volume-rm", Arguments)).Expect(Conflict, "CONFIRMATION_REQUIRED");
+        (await admin.ActAsync("volume-rm", "{'volume': 'vms/reused', 'force': true}", "vms/reused")).Expect(BadRequest);
+        await Cluster.CairnAsync("volume", "rename", "vms/reused", "renamed");
+        await Cluster.CairnAsync("volume", "create", "vms/reused", "1MiB");
+        (await admin.ActAsync("volume-rm", Arguments, "vms/reused", identity)).Expect(Conflict, "CONCURRENT_CHANGE");
+        await Cluster.CairnAsync("volume", "info", "vms/reused");
+    }
+
+    [Fact]
+    public async Task The_front_end_agrees_with_the_types_in_the_OpenAPI_document() => (await CairnExecutable.RunAsync(
+        "/bin/sh", ["-c", "cd \"$0\" && npm run --silent check", ConsoleProcess.FrontEnd],
+        new Dictionary<string, string> { ["CAIRN_WEB"] = CairnExecutable.GetPath("cairn-web") })).EnsureSuccess();
+
+    [Fact]
+    public async Task OpenID_Connect_admits_the_listed_users_for_as_long_as_they_are_listed()
+    {
+        (string issuer, string settings) = ($"http://{Cluster.Address}:7000", Path.Combine(Cluster.DataDirectory, "oidc.json"));
+        void Admit(string users)
+        {
+            File.WriteAllText(
+                $"{settings}.new", $$"""{"issuer": "{{issuer}}", "client_id": "c", "client_secret": "s", "users": { {{users}} } }""");
+            File.Move($"{settings}.new", settings, overwrite: true);
+        }
+
+        Admit(""" "alice@example.com": "client.web-viewer", "unverified@example.com": "client.web-viewer" """);
+        await using ConsoleProcess console = await new ConsoleProcess(Cluster, 7445, "--oidc", settings).StartAsync();
+        string script = $$"""
+            import Provider from 'oidc-provider'
+            new Provider('{{issuer}}', {
+              clients: [{ client_id: 'c', client_secret: 's', redirect_uris: ['{{console.Url}}/oidc/callback'] }],
+              claims: { email: ['email', 'email_verified'] },
+              findAccount: (_, sub) => ({ accountId: sub, claims: () =>
+              ({ sub, email: `${sub}@example.com`, email_verified: sub != 'unverified' }) }),
+            }).listen(7000, '{{Cluster.Address}}', () => console.log('listening'))
+            process.stdin.on('end', process.exit).resume()
+            """;
+        using Process provider = Process.Start(new ProcessStartInfo("node", ["--no-warnings", "--input-type=module", "-e", script])
+        {
+            WorkingDirectory = ConsoleProcess.FrontEnd, RedirectStandardInput = true, RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        })!;
+        using StreamWriter keepsItRunning = provider.StandardInput;
+        await Hang.UntilAsync(provider.StandardOutput.ReadLineAsync, static line => line is "listening" or null);
+        await using ConsoleBrowser browser = await ConsoleBrowser.OpenAsync(console.Url);
+        foreach ((string user, string result) in
+            new[] { ("mallory", "is not among the console's users"), ("unverified", "has not verified"), ("alice", "client.web-viewer") })
+        {
+            await browser.Page.Context.ClearCookiesAsync();
+            await browser.Page.GetByText("Log in with single sign-on").ClickAsync();
+            await browser.Page.FillAsync("[name=login]", user);
+            await browser.Page.FillAsync("[name=password]", "any");
+            await browser.Page.GetByText("Sign-in").Last.ClickAsync();
+            await browser.Page.GetByText("Continue").ClickAsync();
+            await browser.SeeAsync(result, "body");
+        }
+
+        Admit("");
+        await browser.SeeAsync("Your session has ended");
+    }
+}
