@@ -56,6 +56,17 @@ s3:
   resources:
     requests: {cpu: 100m, memory: 300Mi}
 
+# The web console behind the Service cairn-web. It authenticates as client.cairn-web, with the key in the Secret cairn-web.
+web:
+  enabled: false
+  serviceType: ClusterIP
+  # A Secret of the type kubernetes.io/tls. Without it, HTTPS uses a certificate from the cluster's CA.
+  tlsSecret: ""
+  # A Secret with the file oidc.json, for single sign-on.
+  oidcSecret: ""
+  resources:
+    requests: {cpu: 50m, memory: 150Mi}
+
 # Monitors and OSDs in pods. They use the network of their nodes.
 cluster:
   enabled: false

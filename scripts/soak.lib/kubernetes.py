@@ -148,7 +148,7 @@ def check_definitions():
     assert ours <= theirs, ours - theirs
     ok(f"all {len(ours)} definitions in csi.proto match the kubelet's")
     for values in ["-f", CHART / "examples/cluster-values.yaml"], []:
-        arguments = [CHART, "--set", "image=cairn,sidecars.registry=sidecars,s3.enabled=true", *values]
+        arguments = [CHART, "--set", "image=cairn,sidecars.registry=sidecars,s3.enabled=true,web.enabled=true", *values]
         helm("lint", "--strict", *arguments)
         kubectl("apply", "--dry-run=server", "--validate=strict", "-f-", text=helm("template", *arguments))
     ok("the chart passes helm lint and a server-side dry run in both modes")
@@ -418,7 +418,8 @@ def check_s3():
     for node in 1, 2:
         kube("on", node, "mkdir", "/var/lib/s3")
     create_certificate("first")
-    values = VALUES | {"s3": {"enabled": True, "tlsSecret": "server", "resources": {"requests": None}}, "cluster": {
+    values = VALUES | {"s3": {"enabled": True, "tlsSecret": "server", "resources": {"requests": None}},
+                       "web": {"enabled": True, "resources": {"requests": None}}, "cluster": {
         "enabled": True, "monitors": [{"node": "n1", "address": "10.99.0.1"}], "replicas": 2,
         "disks": {node: [{"path": "/var/lib/s3", "size": "4GiB"}] for node in ("n1", "n2")},
         "monResources": {"requests": None}, "osdResources": {"requests": None}}}
@@ -434,6 +435,14 @@ def check_s3():
     create_certificate("second")
     wait("the new certificate is used", lambda: "second" in curl(first, "", "-w%{certs}"))
     ok("two S3 gateways serve the same bucket over HTTPS, also after an upgrade and with a renewed certificate")
+
+    console = f"https://{get('pods', '-lapp=cairn-web')[0]['status']['podIP']}:7443"
+    kubectl("exec", "deploy/cairn-tools", "--", "cairn", "web", "allow", "client.admin")
+    token = kubectl("exec", "deploy/cairn-tools", "--", "cairn", "web", "login", console).strip().split("#login=")[1]
+    browser = ("in", "curl", "-fksS", "--noproxy", "*", "-b", D / "cookies", "-c", D / "cookies", "-HCairn-Console:1")
+    kube(*browser, "-d", json.dumps({"token": token}), f"{console}/api/session")
+    assert [bucket["name"] for bucket in json.loads(kube(*browser, f"{console}/api/s3"))["buckets"]] == ["bucket"]
+    ok("the console lists the bucket for an administrator who has logged in with a link")
 
 
 def uninstall():

@@ -10,7 +10,7 @@ rules:
   - {apiGroups: [""], resources: [secrets, configmaps], verbs: [create]}
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [cairn-admin, cairn-host, cairn-controller, cairn-recovery-key, cairn-s3]
+    resourceNames: [cairn-admin, cairn-host, cairn-controller, cairn-recovery-key, cairn-s3, cairn-web]
     verbs: [get]
   - {apiGroups: [""], resources: [secrets], resourceNames: [cairn-admin], verbs: [update]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [cairn-cluster], verbs: [get, update]}
@@ -41,6 +41,7 @@ spec:
             - {name: CONTROLLER, value: {{ quote .Values.driver.controllerId }}}
             - {name: POOLS, value: {{ join " " .Values.driver.pools | quote }}}
             - {name: S3_POOL, value: "{{ if .Values.s3.enabled }}{{ .Values.s3.dataPool }}{{ end }}"}
+            - {name: WEB, value: "{{ not (empty .Values.web.enabled) }}"}
             - {name: REPLICAS, value: {{ quote .Values.cluster.replicas }}}
             - {name: ENCRYPT, value: "{{ eq (toString .Values.cluster.encrypt) "true" }}"}
             - {name: MONITORS, value: "{{ range .Values.cluster.monitors }}{{ replace "." "-" .node }}={{ .address }} {{ end }}"}

@@ -13,6 +13,7 @@ WriteDaemonPage("cairn-nbd", Cairn.Nbd.Commands.NbdCommandLine.Build());
 WriteDaemonPage("cairn-csi", Cairn.Csi.CsiCommandLine.Build());
 WriteDaemonPage("cairn-s3", Cairn.S3.Hosting.S3CommandLine.Build());
 WriteDaemonPage("cairn-backup", Cairn.BackupService.BackupCommandLine.Build());
+WriteDaemonPage("cairn-web", Cairn.Web.Hosting.WebCommandLine.Build());
 Write("cairn.conf.5", OtherPages.GenerateConfigPage(version));
 foreach (string script in args[1..])
 {
