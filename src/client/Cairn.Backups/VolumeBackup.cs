@@ -57,7 +57,7 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         {
             StartRecord resumed = resumable.Record!.Clone();
             resumed.Resumes.Clear();
-            results.Add(await WriteAsync(backups, resumed, resumed.Parent == "" ? null : newest, resumable, token));
+            results.Add(await WriteAsync(backups, snapshots, resumed, resumed.Parent == "" ? null : newest, resumable, token));
             backups.Add(newest = results[0].Backup);
         }
 
@@ -71,7 +71,7 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
             ObjectSize = volume.ObjectSize, SnapshotId = snapshot.Id, Snapshot = snapshot.Name,
             CreatedUnixMs = snapshot.Created.ToUnixTimeMilliseconds(), Policy = policy, Parent = isFull ? "" : newest?.Name ?? "",
         };
-        results.Add(await WriteAsync(backups, start, isFull ? null : newest, interrupted: null, token));
+        results.Add(await WriteAsync(backups, [snapshot, .. snapshots], start, isFull ? null : newest, interrupted: null, token));
         await RemoveOtherSnapshotsAsync(results[^1].Backup, token);
         return results;
     }
@@ -107,11 +107,15 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         pool, (await pool.Snapshots.ListAsync(volume, token)).Where(s => IsSnapshotFor(target, s) && s.Name != kept?.Snapshot), token);
 
     private async Task<BackupResult> WriteAsync(
-        List<BackupInfo> backups, StartRecord record, BackupInfo? parent, BackupInfo? interrupted, CancellationToken token)
+        List<BackupInfo> backups, IReadOnlyList<VolumeSnapshot> snapshots, StartRecord record, BackupInfo? parent, BackupInfo? interrupted,
+        CancellationToken token)
     {
+        // By ID, because the name may have been given to another snapshot since it was checked.
+        Task<Volume> OpenAsync(string name) => pool.Snapshots.OpenAsync(volume, $"{snapshots.First(s => s.Name == name).Id}", token);
+
         // The parent's snapshot is not read, but must not be removed in the meantime.
-        await using Volume? held = parent is null ? null : await pool.Snapshots.OpenAsync(volume, parent.Snapshot, token);
-        await using Volume source = await pool.Snapshots.OpenAsync(volume, record.Snapshot, token);
+        await using Volume? held = parent is null ? null : await OpenAsync(parent.Snapshot);
+        await using Volume source = await OpenAsync(record.Snapshot);
         try
         {
             return await new BackupWriter(chain, source, parent, pace, Progress) { ParentSnapshot = held }

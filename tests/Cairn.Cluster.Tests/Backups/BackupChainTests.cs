@@ -247,6 +247,32 @@ public sealed class BackupChainTests(BackupFixture cluster) : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_base_that_is_replaced_after_it_has_been_chosen_is_not_used()
+    {
+        await WriteAsync();
+        string name = (await BackUpAsync())[0].Backup.Snapshot;
+        await WriteAsync();
+
+        // The only request between choosing the base and opening it is the removal of an abandoned attempt.
+        (int objects, int listing) = (_objects.Count, 0);
+        await Assert.ThrowsAsync<IOException>(
+            () => BackUpAsync(_ => _objects.Count > objects ? throw new IOException() : Task.CompletedTask));
+        await Pool.Snapshots.RemoveAsync(_volume, [(await Pool.Snapshots.ListAsync(_volume)).Single(s => s.Name != name).Name]);
+        await Open(_ => Task.FromResult(Interlocked.Increment(ref listing))).GetChain(_volume.Id).ListAsync(default);
+
+        await Assert.ThrowsAsync<VolumeNotFoundException>(() => BackUpAsync(async request =>
+        {
+            if (request == listing)
+            {
+                await Pool.Snapshots.RemoveAsync(_volume, [name]);
+                await Pool.Snapshots.CreateAsync(_volume, name);
+            }
+        }));
+        Assert.True((await BackUpAsync())[^1].IsFull);
+        await CheckAsync();
+    }
+
+    [Fact]
     public async Task The_requests_of_an_increment_do_not_depend_on_the_size_of_the_volume()
     {
         _volume = await Pool.ResizeAsync(_volume, 1L << 36);
