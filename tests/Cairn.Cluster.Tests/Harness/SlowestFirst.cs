@@ -9,7 +9,6 @@ public sealed class SlowestFirst : ITestCollectionOrderer
     private static readonly Type[] Slowest =
     [
         typeof(Documentation.OperationsPageTests), typeof(Documentation.MarkdownPageTests), typeof(PartitionTests),
-        typeof(Web.ConsolePageTests), typeof(Web.ConsoleApiTests), typeof(Web.ConsoleFailureTests),
         typeof(Volumes.SnapshotTests), typeof(SilenceTests), typeof(RescueTests), typeof(LostHistoryTests), typeof(Volumes.FaultTests),
         typeof(MonitorChangeTests), typeof(MapCatchUpTests), typeof(Soak.FaultSoakTests),
         typeof(Volumes.NbdClientsTests), typeof(LargeIndexTests), typeof(BackoffTests), typeof(CrashTests), typeof(QuorumTests),

@@ -8,6 +8,7 @@ using static System.Net.HttpStatusCode;
 namespace Cairn.Cluster.Tests.Web;
 
 /// <summary>Tests who can log in to the console, and what they can do through its API.</summary>
+[Collection(nameof(BrowserIsolation))]
 public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<ConsoleFixture>
 {
     private TestCluster Cluster => fixture.Cluster;

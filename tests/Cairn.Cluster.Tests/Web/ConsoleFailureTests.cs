@@ -3,6 +3,7 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests.Web;
 
 /// <summary>Watches a cluster break in a browser.</summary>
+[Collection(nameof(BrowserIsolation))]
 public sealed class ConsoleFailureTests(ConsoleFixture fixture) : IClassFixture<ConsoleFixture>
 {
     [Fact]

@@ -4,6 +4,7 @@ using Microsoft.Playwright;
 namespace Cairn.Cluster.Tests.Web;
 
 /// <summary>Uses the console in a browser, as an administrator would.</summary>
+[Collection(nameof(BrowserIsolation))]
 public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<ConsoleFixture>
 {
     internal static readonly string[] Pages =
