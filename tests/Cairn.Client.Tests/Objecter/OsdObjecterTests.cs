@@ -41,6 +41,7 @@ public class OsdObjecterTests
     public async Task A_request_whose_reply_was_lost_is_resent_and_applied_once()
     {
         await using FakeCluster cluster = new();
+        cluster.Clock.Stop(); // Even a first attempt has an age if it is slow to arrive.
         int left = 3;
         List<bool> sentBefore = [];
         cluster.Osds[cluster.GetPrimary("log")].ChooseAction = op =>
