@@ -378,6 +378,14 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// <summary>Makes this process a writer. Afterward, no write from a previous owner can be applied, wherever it may be queued.</summary>
     private async Task TakeOverAsync(long first, Func<NamespaceLock, string?>? getRefusalReason)
     {
+        // An earlier handle whose lock has vanished is still finding out whether it was broken, or the volume was moved.
+        if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock { _resumed: { } resumed } other && other != this
+            && FindOwnEntry(volume.Objects.GetLock()) is null)
+        {
+            await resumed.Task.WaitAsync(_closing.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _closing.Token.ThrowIfCancellationRequested();
+        }
+
         // This process may have just fenced its own earlier handle, which notices that asynchronously.
         if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock { _wasOwner: true, _closing.IsCancellationRequested: false } earlier
             && earlier != this && !earlier._isInterrupted && FindOwnEntry(volume.Objects.GetLock()) is var own && !IsSuspended(own)
