@@ -34,7 +34,12 @@ public sealed class ScrubTests
             await cluster.CairnAsync("pg", "list-inconsistent", "1.0", "--format", "json"),
             StringComparison.Ordinal);
 
-        await cluster.CairnAsync("scrub", "--repair", "data");
+        // The errors count until the replica has been replaced, so the command must wait for that.
+        await cluster.CairnAsync("osd", "set", "norecover");
+        Task repair = cluster.CairnAsync("scrub", "--repair", "data");
+        await Hang.UntilAsync(() => cluster.CairnAsync("pg", "dump"), static pgs => pgs.Contains("degraded", StringComparison.Ordinal));
+        await cluster.CairnAsync("osd", "unset", "norecover");
+        await repair;
         await cluster.WaitForCleanAsync();
         await cluster.CairnAsync("scrub", "--deep", "data");
         Assert.Contains("no inconsistent objects", await cluster.CairnAsync("pg", "list-inconsistent", "1.0"), StringComparison.Ordinal);

@@ -372,6 +372,7 @@ public sealed class ScrubTests
         cluster.MessageFilter = static (_, _, message) => message is not Push;
         Scrub(cluster, deep: true, repair: true);
         Assert.Equal(1, cluster.Primary.LastStats!.ScrubErrors);
+        Assert.EndsWith("+repair", cluster.Primary.LastStats.State, StringComparison.Ordinal);
 
         cluster.Down(2, 0, 1);
         cluster.MessageFilter = static (_, _, _) => true;

@@ -16,6 +16,12 @@ internal sealed class ScrubDelayReporter(Action<string> notify)
     public async Task ReportAsync(IEnumerable<PgStat> waiting, Func<Task<OsdMap>> getMapAsync)
     {
         List<PgStat> delayed = [.. waiting.Where(s => !s.States.HasFlag(PgStates.Clean) && _reported.Add(new PgId(s.Pool, s.Seed)))];
+        foreach (PgStat repairing in delayed.Where(static s => s.States.HasFlag(PgStates.Repair)))
+        {
+            notify($"{new PgId(repairing.Pool, repairing.Seed)} is {repairing.State}; waiting for recovery to replace the bad copies");
+        }
+
+        delayed.RemoveAll(static s => s.States.HasFlag(PgStates.Repair));
         if (delayed.Count == 0)
         {
             return;

@@ -9,6 +9,7 @@ namespace Cairn.Admin.Pgs;
 
 /// <summary>
 /// Tracks requested scrubs and their results. A PG is done when its scrub timestamp is later than the request, both by its OSD's clock.
+/// A repair is done only once recovery has replaced the bad copies, or cannot.
 /// </summary>
 internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool repair, IReadOnlyList<PgId> pgs)
 {
@@ -55,7 +56,9 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         {
             PgId pg = new(stat.Pool, stat.Seed);
             long stamp = deep ? stat.LastDeepScrubUnixMs : stat.LastScrubUnixMs;
-            if (!_requested.TryGetValue(pg, out PendingScrub pendingScrub) || stamp < pendingScrub.RequestedUnixMs || !Waiting.Remove(pg))
+            bool isRepairing = repair && stat.States.HasFlag(PgStates.Repair) && !stat.States.HasFlag(PgStates.RecoveryUnfound);
+            if (!_requested.TryGetValue(pg, out PendingScrub pendingScrub) || stamp < pendingScrub.RequestedUnixMs || isRepairing
+                || !Waiting.Remove(pg))
             {
                 continue;
             }

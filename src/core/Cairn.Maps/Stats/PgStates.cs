@@ -19,6 +19,9 @@ public enum PgStates
     RecoveryTooFull = 1 << 11,
     Unknown = 1 << 12,
     Scrubbing = 1 << 13,
+
+    /// <summary>A repair is in progress. The errors that it corrects count until it has completed.</summary>
+    Repair = 1 << 14,
 }
 
 /// <summary>The only place that interprets the names which OSDs report, such as <c>active+undersized+degraded</c>.</summary>
@@ -36,13 +39,14 @@ public static class PgStateNames
         "degraded" => PgStates.Degraded,
         "undersized" => PgStates.Undersized,
         "scrubbing" => PgStates.Scrubbing,
+        "repair" => PgStates.Repair,
         "stale" => PgStates.Stale,
         "inconsistent" => PgStates.Inconsistent,
         "recovery_unfound" or "backfill_unfound" => PgStates.RecoveryUnfound,
         "backfill_toofull" => PgStates.BackfillTooFull,
         "recovery_toofull" => PgStates.RecoveryTooFull,
         "unknown" => PgStates.Unknown,
-        _ => PgStates.None, // No check needs the other states: remapped, backfilling, scrubbing, ...
+        _ => PgStates.None, // No check needs the other states: remapped, backfilling, ...
     };
 }
 

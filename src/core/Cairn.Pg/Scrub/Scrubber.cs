@@ -77,7 +77,8 @@ internal sealed class Scrubber(
 
     public bool IsDeep => _running is { Deep: true };
 
-    public bool IsRepairing => _running is { Repair: true };
+    /// <summary>Whether a repair is looking for errors, or is waiting for recovery to replace the bad copies.</summary>
+    public bool IsRepairing => _running is { Repair: true } || _repairing.Length > 0;
 
     /// <summary>The number of errors that scrubs found and that have not been repaired.</summary>
     public int ErrorCount => findings.GetErrorCount(pg.History);
