@@ -375,23 +375,28 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
     }
 
+    /// <summary>Gives way to another handle of this process if this one has lost the lock, which it notices asynchronously.</summary>
+    /// <param name="own">This process's entry among the lock's present owners.</param>
+    private async Task SettleAsync(NamespaceLockOwner? own, CancellationToken cancellationToken)
+    {
+        if (own is null && _resumed is { } resumed)
+        {
+            // It is finding out whether the lock was broken, or the volume was moved.
+            await resumed.Task.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellationToken.ThrowIfCancellationRequested();
+        }
+        else if (_wasOwner && !_closing.IsCancellationRequested && !_isInterrupted && !IsSuspended(own) && own?.Epoch != AcquiredEpoch)
+        {
+            MarkLost();
+        }
+    }
+
     /// <summary>Makes this process a writer. Afterward, no write from a previous owner can be applied, wherever it may be queued.</summary>
     private async Task TakeOverAsync(long first, Func<NamespaceLock, string?>? getRefusalReason)
     {
-        // An earlier handle whose lock has vanished is still finding out whether it was broken, or the volume was moved.
-        if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock { _resumed: { } resumed } other && other != this
-            && FindOwnEntry(volume.Objects.GetLock()) is null)
+        if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock earlier && earlier != this)
         {
-            await resumed.Task.WaitAsync(_closing.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            _closing.Token.ThrowIfCancellationRequested();
-        }
-
-        // This process may have just fenced its own earlier handle, which notices that asynchronously.
-        if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock { _wasOwner: true, _closing.IsCancellationRequested: false } earlier
-            && earlier != this && !earlier._isInterrupted && FindOwnEntry(volume.Objects.GetLock()) is var own && !IsSuspended(own)
-            && own?.Epoch != earlier.AcquiredEpoch)
-        {
-            earlier.MarkLost();
+            await earlier.SettleAsync(FindOwnEntry(volume.Objects.GetLock()), _closing.Token).NoContext();
         }
 
         if (!ReferenceEquals(catalog.LockOwners.GetOrAdd(_key, this), this))
