@@ -193,15 +193,17 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
             File.Move($"{settings}.new", settings, overwrite: true);
         }
 
-        Admit(""" "alice@example.com": "client.web-viewer", "unverified@example.com": "client.web-viewer" """);
+        Admit(string.Join(',', new[] { "alice", "unverified", "split" }.Select(static u => $"\"{u}@example.com\": \"client.web-viewer\"")));
         await using ConsoleProcess console = await new ConsoleProcess(Cluster, 7445, "--oidc", settings).StartAsync();
         string script = $$"""
             import Provider from 'oidc-provider'
             new Provider('{{issuer}}', {
               clients: [{ client_id: 'c', client_secret: 's', redirect_uris: ['{{console.Url}}/oidc/callback'] }],
               claims: { email: ['email', 'email_verified'] },
-              findAccount: (_, sub) => ({ accountId: sub, claims: () =>
-              ({ sub, email: `${sub}@example.com`, email_verified: sub != 'unverified' }) }),
+              conformIdTokenClaims: false,
+              findAccount: (_, sub) => ({ accountId: sub, claims: use =>
+                sub == 'split' ? use == 'userinfo' ? { sub, email: 'split@example.com' } : { sub, email_verified: true }
+                : use == 'userinfo' ? { sub, email: `${sub}@example.com`, email_verified: sub != 'unverified' } : { sub } }),
             }).listen(7000, '{{Cluster.Address}}', () => console.log('listening'))
             process.stdin.on('end', process.exit).resume()
             """;
@@ -213,8 +215,11 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
         using StreamWriter keepsItRunning = provider.StandardInput;
         await Hang.UntilAsync(provider.StandardOutput.ReadLineAsync, static line => line is "listening" or null);
         await using ConsoleBrowser browser = await ConsoleBrowser.OpenAsync(console.Url);
-        foreach ((string user, string result) in
-            new[] { ("mallory", "is not among the console's users"), ("unverified", "has not verified"), ("alice", "client.web-viewer") })
+        foreach ((string user, string result) in new[]
+        {
+            ("mallory", "is not among the console's users"), ("unverified", "has not verified"), ("split", "without the address"),
+            ("alice", "client.web-viewer"),
+        })
         {
             await browser.Page.Context.ClearCookiesAsync();
             await browser.Page.GetByText("Log in with single sign-on").ClickAsync();

@@ -67,8 +67,11 @@ internal sealed class OidcLogin
             }
 
             // The handler relies on TLS alone for a token from the token endpoint, if it has no signature.
-            options.Events.OnTokenValidated = static token => token.SecurityToken.RawSignature is { Length: > 0 } ? Task.CompletedTask
+            options.Events.OnTokenValidated = token => token.SecurityToken.RawSignature is { Length: > 0 }
+                ? RequireAddressWithVerificationAsync(token.SecurityToken.Payload.ContainsKey)
                 : throw new AdminException(ErrorCode.PermissionDenied, "the provider has not signed the ID token");
+            options.Events.OnUserInformationReceived =
+                info => RequireAddressWithVerificationAsync(claim => info.User.RootElement.TryGetProperty(claim, out _));
             options.Events.OnTicketReceived = ticket =>
             {
                 ticket.HandleResponse();
@@ -115,6 +118,12 @@ internal sealed class OidcLogin
             throw new AdminException(ErrorCode.InvalidArgument, $"cannot use {path}: {e.Message}");
         }
     }
+
+    /// <summary>The claims of both responses are merged, so one of them must not vouch for an address that only the other names.</summary>
+    private Task RequireAddressWithVerificationAsync(Func<string, bool> hasClaim) =>
+        _settings.Claim == "email" && hasClaim("email_verified") && !hasClaim("email")
+            ? throw new AdminException(ErrorCode.PermissionDenied, "the provider has sent 'email_verified' without the address")
+            : Task.CompletedTask;
 
     private void LogIn(HttpContext context, ClaimsPrincipal principal)
     {
