@@ -49,8 +49,7 @@ public sealed partial class VolumeSnapshots
         VolumeReply reply;
         try
         {
-            reply = await handle.Catalog.SendAsync(commit, cancellationToken).NoContext();
-            handle.Catalog.Forget(handle.Number);
+            reply = await handle.CloseWithAsync(commit, cancellationToken).NoContext();
         }
         catch
         {

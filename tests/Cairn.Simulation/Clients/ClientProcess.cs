@@ -77,6 +77,9 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
     /// <summary>Lets a directed test observe or replace each reply of an OSD before the client gets it.</summary>
     public Func<OsdOpReply, OsdOpReply>? InterceptReply { get; set; }
 
+    /// <summary>Lets a directed test delay the result of a command that the monitors have applied.</summary>
+    public Func<Maps.Commands.Command, Task>? HoldResult { get; set; }
+
     public Address Address => Address.Client(Number);
 
     public bool IsRunning => !_context.IsKilled;

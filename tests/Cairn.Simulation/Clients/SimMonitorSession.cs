@@ -43,6 +43,7 @@ internal sealed class SimMonitorSession(SimCluster simCluster, ClientProcess pro
         CommandResult result = await CallAsync<CommandResult>(
             reply => simCluster.Monitor.Serve(sent.Clone(), reply, process), cancellationToken);
         simCluster.Trace($"{process.Address}: {sent.ActionCase}: {result.Status} in e{result.Epoch}");
+        await (process.HoldResult?.Invoke(sent) ?? Task.CompletedTask);
         return result;
     }
 

@@ -206,6 +206,16 @@ public sealed class OpenHandleTests
         await FailsAsync(ErrorCode.VolumeInUse, world.Pool.RemoveAsync("v"), "host1");
     });
 
+    /// <summary>Committing a snapshot closes its handle, so a heartbeat that overtakes the result finds the handle unregistered.</summary>
+    [Fact]
+    public void A_snapshot_is_not_left_open_by_a_heartbeat_during_its_creation() => Simulate(async world =>
+    {
+        await world.CreateFilledAsync(1, 1);
+        world.Process.HoldResult = command => world.DelayAsync(command.Volume?.SnapshotCommit is null ? 0 : 3);
+        await world.Pool.Snapshots.CreateAsync("v", "s");
+        await world.Pool.Snapshots.RemoveAsync("v", ["s"]);
+    });
+
     /// <summary>
     /// Creates "v" with two objects of twos and a hole of two objects. Its snapshot "s" has ones, and "now" has the twos.
     /// </summary>

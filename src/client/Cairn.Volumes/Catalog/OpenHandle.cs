@@ -11,6 +11,10 @@ internal sealed class OpenHandle
     public static readonly TimeSpan Lease = TimeSpan.FromMilliseconds(VolumeHandle.LeaseMs);
 
     private readonly Lock _lock = new();
+
+    /// <summary>Keeps a renewed registration from arriving after the command that closes the handle.</summary>
+    private readonly SemaphoreSlim _registration = new(1, 1);
+
     private readonly CatalogClient _catalog;
     private readonly VolumeOpen _open;
     private volatile VolumeTarget[] _targets;
@@ -160,11 +164,27 @@ internal sealed class OpenHandle
         close.Close = new VolumeClose();
         try
         {
-            await (mayReconnect ? Task.CompletedTask : _catalog.SendAsync(close, CancellationToken.None)).NoContext();
+            await (mayReconnect ? Task.CompletedTask : CloseWithAsync(close, CancellationToken.None)).NoContext();
         }
         catch (Exception e) when (e is CairnException or ObjectDisposedException)
         {
             // The handle will expire. Until then, it only delays destructive commands.
+        }
+    }
+
+    /// <summary>Sends a command that closes the handle if it succeeds.</summary>
+    public async Task<VolumeReply> CloseWithAsync(VolumeCommand command, CancellationToken cancellationToken)
+    {
+        await _registration.WaitAsync(cancellationToken).NoContext();
+        try
+        {
+            VolumeReply reply = await _catalog.SendAsync(command, cancellationToken).NoContext();
+            _catalog.Forget(Number);
+            return reply;
+        }
+        finally
+        {
+            _registration.Release();
         }
     }
 
@@ -183,22 +203,19 @@ internal sealed class OpenHandle
 
     private async Task<bool> RegisterAgainAsync()
     {
-        if (!_catalog.IsOpen(Number))
-        {
-            return true; // It was closed while the heartbeat was in flight.
-        }
-
         VolumeCommand open = CreateCommand();
         (open.Open, open.Snapshot) = (_open, Snapshot == 0 ? "" : Snapshot.ToString(CultureInfo.InvariantCulture));
+        await _registration.WaitAsync().NoContext();
         try
         {
-            long sentAt = _catalog.Time.GetTimestamp();
-            VolumeReply reply = await _catalog.SendAsync(open, CancellationToken.None).NoContext();
             if (!_catalog.IsOpen(Number))
             {
-                await CloseAsync().NoContext(); // The first close may have overtaken this command.
+                return true; // It was closed while the heartbeat was in flight.
             }
-            else if (reply.Volumes is [var volume])
+
+            long sentAt = _catalog.Time.GetTimestamp();
+            VolumeReply reply = await _catalog.SendAsync(open, CancellationToken.None).NoContext();
+            if (reply.Volumes is [var volume])
             {
                 Confirm(volume.Record, reply.VerifiedEpoch, sentAt);
             }
@@ -208,6 +225,10 @@ internal sealed class OpenHandle
         catch (VolumeException)
         {
             return false; // If it has become invalid in the meantime, the next heartbeat reports that.
+        }
+        finally
+        {
+            _registration.Release();
         }
     }
 }
