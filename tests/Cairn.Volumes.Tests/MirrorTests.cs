@@ -109,6 +109,18 @@ public sealed class MirrorTests
         },
         seed);
 
+    /// <summary>The two copies recognize their common snapshot by its name, so another one with that name would hide changes.</summary>
+    [Fact]
+    public void The_common_snapshot_cannot_be_recreated_with_other_content() => Simulate(async world =>
+    {
+        VolumePool remote = await PairAsync(world);
+        string common = Assert.Single(await remote.Snapshots.ListAsync("v")).Name;
+        await ChangeAsync(world.Pool, 0, 2);
+        await world.Pool.Snapshots.RemoveAsync("v", [common]);
+        await FailsAsync(ErrorCode.InvalidName, world.Pool.Snapshots.CreateAsync("v", common), "reserved");
+        await FailsAsync(ErrorCode.DiffMismatch, SynchronizeAsync(world, remote), "no snapshot in common");
+    });
+
     private static async Task<VolumePool> PairAsync(SimulatedVolumes world)
     {
         VolumePool remote = await world.AddPoolAsync("remote");

@@ -4,6 +4,7 @@ using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Messaging;
 using Cairn.Volumes.Catalog;
+using Cairn.Volumes.Mirroring;
 
 namespace Cairn.Volumes;
 
@@ -24,6 +25,7 @@ public sealed partial class VolumeSnapshots
     /// <param name="volumes">Up to 1,000 volumes with their pools. All pools must belong to the same client.</param>
     /// <param name="name">
     /// The name of the snapshots, which may contain letters, digits, '-', '_', '.', '+' and ':'. If null, they have only an ID.
+    /// The prefix "cairn-mirror-" is reserved.
     /// </param>
     /// <param name="cancellationToken">Cancels the wait. The snapshots may still be created.</param>
     /// <returns>
@@ -34,33 +36,11 @@ public sealed partial class VolumeSnapshots
     /// <exception cref="VolumeExistsException">A volume already has a snapshot with this name.</exception>
     public static async Task<IReadOnlyList<VolumeSnapshot>> CreateGroupAsync(
         IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes, string? name = null,
-        CancellationToken cancellationToken = default)
-    {
-        ArgumentOutOfRangeException.ThrowIfZero(volumes.Count);
-        if (name is not null && VolumeNames.ValidateSnapshot(name) is { } error)
-        {
-            throw new VolumeException(ErrorCode.InvalidName, error);
-        }
-
-        OpenHandle handle =
-            await CreateTemporaryAsync(volumes, new VolumeSnapshotCreate { Name = name ?? "" }, cancellationToken).NoContext();
-        VolumeCommand commit = handle.CreateCommand();
-        commit.SnapshotCommit = new VolumeSnapshotCommit { Name = name ?? "" };
-        VolumeReply reply;
-        try
-        {
-            reply = await handle.CloseWithAsync(commit, cancellationToken).NoContext();
-        }
-        catch
-        {
-            await handle.CloseAsync().NoContext();
-            throw;
-        }
-
-        return reply.Volumes.Count == commit.Volumes.Count && reply.Volumes.All(static v => v.Snapshots.Count == 1)
-            ? [.. reply.Volumes.Select(v => ToSnapshot(volumes.First(p => p.Pool.Context.PoolId == v.Pool).Pool, v, v.Snapshots[0]))]
-            : throw new VolumeNotFoundException("the snapshot was created, but has already been removed", ErrorCode.SnapshotNotFound);
-    }
+        CancellationToken cancellationToken = default) =>
+        // A mirror takes snapshots with the same name in both clusters to have the same content.
+        name?.StartsWith(MirrorCopy.SnapshotPrefix, StringComparison.Ordinal) == true
+            ? throw new VolumeException(ErrorCode.InvalidName, $"names that start with '{MirrorCopy.SnapshotPrefix}' are reserved")
+            : await CreateAndCommitAsync(volumes, name, cancellationToken).NoContext();
 
     /// <summary>Creates a snapshot of a volume.</summary>
     /// <inheritdoc cref="CreateGroupAsync" path="/exception"/>
@@ -194,6 +174,35 @@ public sealed partial class VolumeSnapshots
         IsDiffBase = snapshot.DiffBase,
         Volume = VolumeInfo.From(pool.Context, volume.Record, snapshot.Id, snapshot.Name),
     };
+
+    internal static async Task<IReadOnlyList<VolumeSnapshot>> CreateAndCommitAsync(
+        IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes, string? name, CancellationToken cancellationToken)
+    {
+        ArgumentOutOfRangeException.ThrowIfZero(volumes.Count);
+        if (name is not null && VolumeNames.ValidateSnapshot(name) is { } error)
+        {
+            throw new VolumeException(ErrorCode.InvalidName, error);
+        }
+
+        OpenHandle handle =
+            await CreateTemporaryAsync(volumes, new VolumeSnapshotCreate { Name = name ?? "" }, cancellationToken).NoContext();
+        VolumeCommand commit = handle.CreateCommand();
+        commit.SnapshotCommit = new VolumeSnapshotCommit { Name = name ?? "" };
+        VolumeReply reply;
+        try
+        {
+            reply = await handle.CloseWithAsync(commit, cancellationToken).NoContext();
+        }
+        catch
+        {
+            await handle.CloseAsync().NoContext();
+            throw;
+        }
+
+        return reply.Volumes.Count == commit.Volumes.Count && reply.Volumes.All(static v => v.Snapshots.Count == 1)
+            ? [.. reply.Volumes.Select(v => ToSnapshot(volumes.First(p => p.Pool.Context.PoolId == v.Pool).Pool, v, v.Snapshots[0]))]
+            : throw new VolumeNotFoundException("the snapshot was created, but has already been removed", ErrorCode.SnapshotNotFound);
+    }
 
     /// <summary>Creates a temporary snapshot that is consistent across all writers.</summary>
     /// <returns>The handle that owns it.</returns>

@@ -163,13 +163,13 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
         CatalogClient catalog = source.Pool.Catalog;
         string name = FormattableString.Invariant(
             $"{MirrorCopy.SnapshotPrefix}{catalog.Time.GetUtcNow():yyyy-MM-dd'T'HH.mm.ss.fff'Z'}-{(ushort)catalog.Client.Id:x4}");
-        VolumeSnapshot snapshot = await source.Pool.Snapshots.CreateAsync(source.Info, name, token).NoContext();
+        VolumeSnapshot snapshot = (await VolumeSnapshots.CreateAndCommitAsync([(source.Pool, source.Info)], name, token).NoContext())[0];
 
         // The base is not read, but must not be removed in the meantime.
-        Volume held = await source.Pool.Snapshots.OpenAsync(source.Info, since?.Name ?? name, token).NoContext();
+        Volume held = await source.Pool.Snapshots.OpenAsync(source.Info, $"{(long?)since?.Id ?? snapshot.Id}", token).NoContext();
         await using (held.NoContext())
         {
-            Volume content = await source.Pool.Snapshots.OpenAsync(source.Info, name, token).NoContext();
+            Volume content = await source.Pool.Snapshots.OpenAsync(source.Info, $"{snapshot.Id}", token).NoContext();
             await using (content.NoContext())
             {
                 VolumeCopier copier = new(options.Progress, source.Info.Users.Any(static u => u.IsWritable) ? options.Pace : null);
