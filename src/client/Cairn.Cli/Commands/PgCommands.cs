@@ -19,12 +19,13 @@ internal static class PgCommands
             ScrubDepth depth = repair ? ScrubDepth.Repair : deep ? ScrubDepth.Deep : ScrubDepth.Shallow;
             ScrubResult result = await cli.Admin.Pgs.ScrubAsync(targets!, depth, timeout, cli.Token);
             cli.HasFailed = result.Errors > 0;
-            await cli.Show(result, static r =>
+            await cli.Show(result, r =>
             [
                 $"{(r.Deep ? "deep-scrubbed" : "scrubbed")} {r.Pgs} PG(s) in {FormatDuration(TimeSpan.FromSeconds(r.Seconds))}: "
                     + (r.Errors == 0 ? "no errors" : $"{r.Errors} error(s)"),
-                .. r.Inconsistent.Select(static pg => $"  {pg} is inconsistent: run 'cairn pg list-inconsistent {pg}' to list the objects, "
-                    + $"or 'cairn scrub --repair {pg}' to repair them from the authoritative copy"),
+                .. r.Inconsistent.Select(pg => $"  {pg} is inconsistent: run 'cairn pg list-inconsistent {pg}' to list the objects"
+                    + (repair ? ". Those without a good copy must be rewritten or removed; for the others, repeat the repair"
+                        : $", or 'cairn scrub --repair {pg}' to repair them from the authoritative copy")),
             ]);
         });
 
