@@ -155,7 +155,12 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     public async Task<IReadOnlyList<BackupResult>> CreateAsync(
         string target, VolumeInfo volume, bool isFull = false, IProgress<long>? progress = null, CancellationToken token = default)
     {
-        GetTarget(await ReadAsync(token), target);
+        if (GetTarget(await ReadAsync(token), target).ClusterPool != "" && isFull)
+        {
+            throw new BackupException(
+                ErrorCode.InvalidArgument, $"target '{target}' is a cluster; for a full copy, remove the standby there and omit --full");
+        }
+
         await using IObjectLock held = await pool.LockAsync(Locks, GetLock(target, volume), token);
         IReadOnlyList<BackupResult> results = [];
         await RunAsync(target, volume, "", retention: [], isFull, progress, completed => results = completed, token);

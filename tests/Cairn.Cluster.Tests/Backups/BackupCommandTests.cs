@@ -148,6 +148,8 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
         await Cluster.CairnAsync("backup", "create", _name, Volume);
         await WaitForAsync(_name, "standby, lag");
         Assert.Contains("cairn-mirror-", await Cluster.CairnAsync("backup", "status"));
+        ErrorAssert.Printed(
+            ErrorCode.InvalidArgument, (await Cluster.TryCairnAsync("backup", "create", _name, Volume, "--full")).Error, "is a cluster");
         await Cluster.CairnAsync("volume", "demote", Volume);
         using Process service = StartService();
         try
