@@ -1,3 +1,5 @@
+using Cairn.Volumes.Transfer;
+
 namespace Cairn.Volumes.Tests;
 
 /// <summary>A second pool stands for the other cluster. The library shares nothing between the two but the client.</summary>
@@ -118,7 +120,66 @@ public sealed class MirrorTests
         await ChangeAsync(world.Pool, 0, 2);
         await world.Pool.Snapshots.RemoveAsync("v", [common]);
         await FailsAsync(ErrorCode.InvalidName, world.Pool.Snapshots.CreateAsync("v", common), "reserved");
+        using MemoryStream diff = new([.. RbdDiff.Encode(new DiffHeader("now", common, 4 * ObjectSize)), (byte)'e']);
+        await world.Pool.Snapshots.CreateAsync("v", "now");
+        await world.Pool.Transfer.ImportDiffAsync("v", diff);
         await FailsAsync(ErrorCode.DiffMismatch, SynchronizeAsync(world, remote), "no snapshot in common");
+    });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_run_that_stalls_at_any_command_does_not_harm_those_that_overtake_it(bool isFailback) => Simulate(async world =>
+    {
+        VolumePool remote = await PairAsync(world);
+        (VolumePool primary, VolumePool standby) = isFailback ? (remote, world.Pool) : (world.Pool, remote);
+        if (isFailback)
+        {
+            await world.Pool.Mirrors.DemoteAsync("v");
+            await SynchronizeAsync(world, remote);
+            await remote.Mirrors.PromoteAsync("v");
+        }
+
+        VolumeProcess slow = await world.AddHostAsync("slow");
+        VolumePool slowRemote = await VolumePool.OpenAsync(slow.Process.Client, "remote");
+        for (int stallAt = 0, commands = 1; stallAt < commands; stallAt++)
+        {
+            TaskCompletionSource resume = new();
+            (commands, Exception? error, bool isDone) = (0, null, false);
+            slow.Process.HoldResult = c => c.Volume?.Heartbeat is null && commands++ == stallAt ? resume.Task : Task.CompletedTask;
+            await ChangeAsync(primary, 0, (byte)stallAt);
+
+            // If another run is in progress, the slow one sees a snapshot that the standby does not have yet.
+            Task other = stallAt % 2 == 1 ? Task.CompletedTask : Record.ExceptionAsync(() => SynchronizeAsync(world, remote)).AsTask();
+            await world.DelayAsync(0.05);
+            slow.Process.Start(async () =>
+                (error, isDone) = (await Record.ExceptionAsync(() => slow.Pool.Mirrors.SynchronizeAsync("v", slowRemote, "dr")), true));
+            await world.DelayAsync(12);
+            await other;
+            await Record.ExceptionAsync(() => SynchronizeAsync(world, remote));
+            resume.SetResult();
+            await world.UntilAsync(() => isDone);
+            Assert.True(error is null or VolumeException, $"{error}");
+            Assert.Equal(VolumeOperation.None, (await standby.GetAsync("v")).Operation);
+            commands = Math.Max(commands, error is null ? 0 : stallAt + 2);
+
+            await SynchronizeAsync(world, remote);
+            AssertBytes(await ReadAsync(primary), await ReadAsync(standby));
+            Assert.Single(await primary.Snapshots.ListAsync("v"));
+        }
+    });
+
+    [Fact]
+    public void Attempts_that_are_refused_do_not_accumulate_snapshots() => Simulate(async world =>
+    {
+        VolumePool remote = await PairAsync(world);
+        await using Volume reader = await remote.OpenAsync("v", readOnly: true);
+        for (int i = 0; i < 3; i++)
+        {
+            await FailsAsync(ErrorCode.VolumeInUse, SynchronizeAsync(world, remote));
+        }
+
+        Assert.InRange((await world.Pool.Snapshots.ListAsync("v")).Count, 1, 2);
     });
 
     private static async Task<VolumePool> PairAsync(SimulatedVolumes world)

@@ -36,11 +36,9 @@ public sealed partial class VolumeSnapshots
     /// <exception cref="VolumeExistsException">A volume already has a snapshot with this name.</exception>
     public static async Task<IReadOnlyList<VolumeSnapshot>> CreateGroupAsync(
         IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes, string? name = null,
-        CancellationToken cancellationToken = default) =>
-        // A mirror takes snapshots with the same name in both clusters to have the same content.
-        name?.StartsWith(MirrorCopy.SnapshotPrefix, StringComparison.Ordinal) == true
-            ? throw new VolumeException(ErrorCode.InvalidName, $"names that start with '{MirrorCopy.SnapshotPrefix}' are reserved")
-            : await CreateAndCommitAsync(volumes, name, cancellationToken).NoContext();
+        CancellationToken cancellationToken = default) => MirrorCopy.IsReserved(name)
+        ? throw new VolumeException(ErrorCode.InvalidName, $"names that start with '{MirrorCopy.SnapshotPrefix}' are reserved")
+        : await CreateAndCommitAsync(volumes, name, cancellationToken).NoContext();
 
     /// <summary>Creates a snapshot of a volume.</summary>
     /// <inheritdoc cref="CreateGroupAsync" path="/exception"/>

@@ -23,8 +23,10 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
     public bool HasRight => Role is VolumeMirrorRole.Primary or VolumeMirrorRole.Demoted or VolumeMirrorRole.Ready;
 
     /// <summary>The mirror's snapshots, oldest first.</summary>
-    public SnapshotDescription[] Snapshots { get; } =
-        [.. description.Snapshots.Where(static s => s.Name.StartsWith(SnapshotPrefix, StringComparison.Ordinal))];
+    public SnapshotDescription[] Snapshots { get; } = [.. description.Snapshots.Where(static s => IsReserved(s.Name))];
+
+    /// <summary>Snapshots with the same name in both copies are taken to have the same content, so only mirrors may create them.</summary>
+    public static bool IsReserved(string? name) => name?.StartsWith(SnapshotPrefix, StringComparison.Ordinal) == true;
 
     public static async Task<MirrorCopy> GetAsync(VolumePool pool, VolumeReference volume, CancellationToken token) =>
         new(pool, await pool.Snapshots.DescribeAsync(volume, token).NoContext(), token);

@@ -32,7 +32,7 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
                 $"the primary copy of {local.Info} no longer exists; run 'cairn volume promote {local.Info} --force' to use this one");
         (VolumeSnapshot snapshot, VolumeInfo received, long bytes) = await SendAsync(source, destination).NoContext();
         bool isFull = destination is null;
-        destination = await MirrorCopy.GetAsync(destination?.Pool ?? remotePool, received, token).NoContext();
+        destination = await GetUnlessOvertakenAsync(destination?.Pool ?? remotePool, received, snapshot.Name).NoContext();
         (local, remote) = source == local ? (source, destination) : (destination, source);
 
         // A forced promotion may have come in between.
@@ -73,6 +73,7 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
             $"{Describe(copy)} and {Describe(other)} have no snapshot in common; to start over, "
             + (new[] { copy, other }.FirstOrDefault(static c => c.Role == VolumeMirrorRole.Standby) is { } standby
                 ? $"remove the standby, {Describe(standby)}"
+                    + (standby.State.Target == "" ? "" : ", then unmirror the other copy and mirror it from its own cluster")
                 : "promote and unmirror both, and rename the one that you give up"));
 
     private static VolumeException CreateDivergence(MirrorCopy copy, MirrorCopy other) => new(
@@ -159,33 +160,54 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
     {
         SnapshotDescription? since = destination is null ? null : FindBase(source, destination);
         await (destination?.UndoInterruptedAsync(force: false) ?? Task.CompletedTask).NoContext();
-        await source.RemoveSnapshotsAsync(source.Snapshots.Where(s => s.Id > (since?.Id ?? 0))).NoContext(); // From failed attempts.
         CatalogClient catalog = source.Pool.Catalog;
         string name = FormattableString.Invariant(
             $"{MirrorCopy.SnapshotPrefix}{catalog.Time.GetUtcNow():yyyy-MM-dd'T'HH.mm.ss.fff'Z'}-{(ushort)catalog.Client.Id:x4}");
         VolumeSnapshot snapshot = (await VolumeSnapshots.CreateAndCommitAsync([(source.Pool, source.Info)], name, token).NoContext())[0];
+        long? bytes = null;
+        try
+        {
+            VolumeInfo received = await new VolumeImporter(destination?.Pool ?? remotePool).RunAsync(
+                await BeginImportAsync(source, destination, snapshot).NoContext(),
+                async job =>
+                {
+                    await (destination is null ? Task.CompletedTask : VerifyAsync(job, destination, source)).NoContext();
 
+                    // Only now is it certain that these are from failed attempts, and that the standby has none of them.
+                    await source.RemoveSnapshotsAsync(source.Snapshots.Where(s => s.Id > (since?.Id ?? 0))).NoContext();
+                    bytes = await CopyAsync(source, (long?)since?.Id, snapshot.Id, job.Volume).NoContext();
+                },
+                token).NoContext();
+            return (snapshot, received, bytes!.Value);
+        }
+        catch (CairnException) when (bytes is null)
+        {
+            // After the copy, the standby may have received the snapshot despite the error.
+            await source.RemoveSnapshotsAsync([new() { Name = name }]).NoContext();
+            throw;
+        }
+    }
+
+    private async Task<long> CopyAsync(MirrorCopy source, long? since, long until, Volume destination)
+    {
         // The base is not read, but must not be removed in the meantime.
-        Volume held = await source.Pool.Snapshots.OpenAsync(source.Info, $"{(long?)since?.Id ?? snapshot.Id}", token).NoContext();
+        Volume held = await source.Pool.Snapshots.OpenAsync(source.Info, $"{since ?? until}", token).NoContext();
         await using (held.NoContext())
         {
-            Volume content = await source.Pool.Snapshots.OpenAsync(source.Info, $"{snapshot.Id}", token).NoContext();
+            Volume content = await source.Pool.Snapshots.OpenAsync(source.Info, $"{until}", token).NoContext();
             await using (content.NoContext())
             {
                 VolumeCopier copier = new(options.Progress, source.Info.Users.Any(static u => u.IsWritable) ? options.Pace : null);
-                long bytes = 0;
-                VolumeInfo received = await new VolumeImporter(destination?.Pool ?? remotePool).RunAsync(
-                    await BeginImportAsync(source, destination, snapshot).NoContext(),
-                    async job =>
-                    {
-                        await (destination is null ? Task.CompletedTask : VerifyAsync(job, destination, source)).NoContext();
-                        bytes = (await copier.CopyAsync(content, (long?)since?.Id, job.Volume, token).NoContext()).Bytes;
-                    },
-                    token).NoContext();
-                return (snapshot, received, bytes);
+                return (await copier.CopyAsync(content, since, destination, token).NoContext()).Bytes;
             }
         }
     }
+
+    /// <summary>A process that has stalled must not act on what it saw before another one synchronized the copies.</summary>
+    /// <param name="newest">The name of the newest snapshot that the standby is expected to have.</param>
+    private async Task<MirrorCopy> GetUnlessOvertakenAsync(VolumePool pool, VolumeInfo standby, string newest) =>
+        await MirrorCopy.GetAsync(pool, standby, token).NoContext() is var now && now.Snapshots.LastOrDefault()?.Name == newest ? now
+            : throw new VolumeException(ErrorCode.ConcurrentChange, $"another process has synchronized {Describe(now)} in the meantime");
 
     private async Task<RunningJob> BeginImportAsync(MirrorCopy source, MirrorCopy? destination, VolumeSnapshot snapshot)
     {
@@ -218,6 +240,7 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
 
     private async Task VerifyAsync(RunningJob job, MirrorCopy destination, MirrorCopy source)
     {
+        await GetUnlessOvertakenAsync(destination.Pool, destination.Info, destination.Snapshots[^1].Name).NoContext();
         try
         {
             Volume before = job.Volume.AtSnapshot((long)job.Job.UndoSnapshot);

@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 using System.Text;
 using Cairn.Maps.Volumes;
+using Cairn.Volumes.Mirroring;
 
 namespace Cairn.Volumes.Transfer;
 
@@ -56,7 +57,7 @@ internal static class RbdDiff
     [return: NotNullIfNotNull(nameof(name))]
     public static string? MapName(string? name)
     {
-        if (name is null || VolumeNames.ValidateSnapshot(name) is null)
+        if (name is null || (VolumeNames.ValidateSnapshot(name) is null && !MirrorCopy.IsReserved(name)))
         {
             return name;
         }

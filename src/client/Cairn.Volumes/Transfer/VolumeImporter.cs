@@ -148,7 +148,7 @@ internal sealed class VolumeImporter(VolumePool pool)
     private static bool IsBadInput(Exception error) => error is (IOException and not CairnException) or VolumeException
     {
         Reason: ErrorCode.FileTruncated or ErrorCode.FileCorrupt or ErrorCode.InvalidArgument or ErrorCode.DiffMismatch
-            or ErrorCode.VolumeSplitBrain,
+            or ErrorCode.VolumeSplitBrain or ErrorCode.ConcurrentChange,
     };
 
     private async Task<RunningJob> BeginDiffAsync(string name, DiffHeader header, bool force, CancellationToken cancellationToken)
