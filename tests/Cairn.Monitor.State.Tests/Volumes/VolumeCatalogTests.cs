@@ -44,6 +44,18 @@ public sealed class VolumeCatalogTests
         Assert.Equal(100_001, listed.Count);
     }
 
+    /// <summary>Backups and standbys are identified by the volume's ID, also after the volume has been removed.</summary>
+    [Fact]
+    public void A_client_cannot_give_its_volume_the_ID_of_one_in_another_pool()
+    {
+        string victim = _world["v"].Record.Id;
+        _world.World.State = _world.World.State with { Commands = MonitorState.Empty.Commands };
+        _world.Advance(1);
+        VolumeCommand create = new() { Client = new() { Id = 1 }, Create = new() { Size = Size }, Volumes = { GetTarget("gold/v") } };
+        Ok(_world.World.Command(new Command { Id = ByteString.CopyFrom(Convert.FromHexString(victim)), Volume = create }));
+        Assert.NotEqual(victim, _world["gold/v"].Record.Id);
+    }
+
     [Fact]
     public void A_pool_cannot_be_removed_while_clones_in_another_pool_depend_on_it_even_by_force()
     {

@@ -38,7 +38,7 @@ internal static class VolumeCommandHandler
         return CatalogEditor.Run(draft, entity, editor =>
         {
             VolumeRefusedException.ThrowIf(Validate(command));
-            string id = Convert.ToHexStringLower(envelope.Id.Span); // It is random, and the same for each retry.
+            string id = CreateVolumeId(draft, envelope);
             bool isKnown = command.ActionCase < Action.Provision
                 || draft.FeatureLevel >= (command.ActionCase < Action.MovePace ? FeatureGates.Publications : FeatureGates.VolumeMoves);
             string message = (isKnown ? command.ActionCase : Action.None) switch
@@ -132,6 +132,14 @@ internal static class VolumeCommandHandler
                 ErrorCode.LimitExceeded);
         }
     }
+
+    /// <summary>
+    /// The command's ID is random, but the client chooses it. The time keeps a client from reusing the ID of an earlier volume, by which it
+    /// would reach that volume's backups.
+    /// </summary>
+    private static string CreateVolumeId(Draft draft, Command envelope) => draft.FeatureLevel < FeatureGates.WebConsole
+        ? Convert.ToHexStringLower(envelope.Id.Span)
+        : FormattableString.Invariant($"{Convert.ToHexStringLower(envelope.Id.Span[..10])}{draft.StampUnixMs & 0xffff_ffff_ffff:x12}");
 
     private static string Provision(CatalogEditor editor, VolumeCommand command, string id)
     {
