@@ -1,3 +1,5 @@
+using Cairn.Maps.Volumes;
+using Cairn.Volumes.Mirroring;
 using Cairn.Volumes.Transfer;
 
 namespace Cairn.Volumes.Tests;
@@ -167,6 +169,70 @@ public sealed class MirrorTests
             AssertBytes(await ReadAsync(primary), await ReadAsync(standby));
             Assert.Single(await primary.Snapshots.ListAsync("v"));
         }
+    });
+
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    public void A_run_that_stalls_at_any_command_does_not_disturb_a_handover(bool isReleased, bool isWritten)
+    {
+        bool hasStalled = true;
+        for (int stallAt = 0; hasStalled; stallAt++)
+        {
+            Simulate(async world =>
+            {
+                VolumePool remote = await PairAsync(world);
+                if (isReleased)
+                {
+                    await world.Pool.Mirrors.DemoteAsync("v");
+                    await (await MirrorCopy.GetAsync(world.Pool, "v", default)).SetRoleAsync(VolumeMirrorRole.Released);
+                }
+
+                VolumeProcess slow = await world.AddHostAsync("slow");
+                VolumePool slowRemote = await VolumePool.OpenAsync(slow.Process.Client, "remote");
+                (TaskCompletionSource resume, int commands, Exception? error, bool isDone) = (new(), 0, null, false);
+                slow.Process.HoldResult = c => c.Volume?.Heartbeat is null && commands++ == stallAt ? resume.Task : Task.CompletedTask;
+                slow.Process.Start(async () =>
+                    (error, isDone) = (await Record.ExceptionAsync(() => slow.Pool.Mirrors.SynchronizeAsync("v", slowRemote, "dr")), true));
+                await world.DelayAsync(2);
+                hasStalled = !isDone;
+                await (isWritten ? ChangeAsync(world.Pool, 0, 2) : Task.CompletedTask);
+                byte[]? content = isReleased ? null : await world.ReadAsync();
+
+                // The slow run may have a job in progress, which blocks these steps.
+                await Record.ExceptionAsync(async () =>
+                {
+                    await (isReleased ? SynchronizeAsync(world, remote) : Task.CompletedTask);
+                    await (isReleased ? remote : world.Pool).Mirrors.DemoteAsync("v");
+                    await SynchronizeAsync(world, remote);
+                    await (isReleased ? world.Pool.Mirrors.PromoteAsync("v") : Task.CompletedTask);
+                });
+                resume.SetResult();
+                await world.UntilAsync(() => isDone);
+
+                // The advice in these errors would set the good copy aside.
+                Assert.False(error is VolumeException { Reason: ErrorCode.VolumeSplitBrain or ErrorCode.DiffMismatch }, $"{error}");
+                MirrorRole[] roles = [(await world.Pool.GetAsync("v")).MirrorRole, (await remote.GetAsync("v")).MirrorRole];
+                Assert.Single(roles, MirrorRole.Standby);
+                await SynchronizeAsync(world, remote);
+                AssertBytes(content ?? await world.ReadAsync(), await ReadAsync(remote));
+            });
+        }
+    }
+
+    /// <summary>Anyone who can use a volume can set its mirror's state, and the service acts on that with its own rights.</summary>
+    [Theory]
+    [InlineData(VolumeMirrorRole.Primary)]
+    [InlineData(VolumeMirrorRole.Standby)]
+    public void A_volume_cannot_claim_the_copy_of_another(VolumeMirrorRole role) => Simulate(async world =>
+    {
+        VolumePool remote = await PairAsync(world), tenant = await world.AddPoolAsync("tenant");
+        MirrorCopy victim = await MirrorCopy.GetAsync(world.Pool, "v", default);
+        await tenant.CreateAsync("v", 4 * ObjectSize, ObjectSize);
+        await VolumeSnapshots.CreateAndCommitAsync([(tenant, "v")], victim.Snapshots[0].Name, default);
+        await (await MirrorCopy.GetAsync(tenant, "v", default)).SetAsync(new(victim.State) { Role = role, Version = 0 });
+        await FailsAsync(ErrorCode.PermissionDenied, tenant.Mirrors.SynchronizeAsync("v", remote, "dr"), "another volume");
     });
 
     [Fact]

@@ -31,6 +31,19 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
     public static async Task<MirrorCopy> GetAsync(VolumePool pool, VolumeReference volume, CancellationToken token) =>
         new(pool, await pool.Snapshots.DescribeAsync(volume, token).NoContext(), token);
 
+    /// <summary>A process that has stalled must not act on what it saw before another one changed the role or the snapshots.</summary>
+    public async Task RequireUnchangedAsync()
+    {
+        MirrorCopy now = await GetAsync(pool, Info, token).NoContext();
+        if (now.State.Version != State.Version || !now.Snapshots.Select(static s => s.Id).SequenceEqual(Snapshots.Select(static s => s.Id)))
+        {
+            throw CreateOvertakenError();
+        }
+    }
+
+    public VolumeException CreateOvertakenError() =>
+        new(ErrorCode.ConcurrentChange, $"another process has changed the mirror of volume {Info} in the meantime; try again");
+
     public Task SetRoleAsync(VolumeMirrorRole role, bool force = false) => SetAsync(new(State) { Role = role }, force);
 
     public async Task SetAsync(VolumeMirrorState state, bool force = false)

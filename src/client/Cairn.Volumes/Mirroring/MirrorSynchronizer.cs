@@ -13,26 +13,19 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
 {
     public async Task<MirrorResult> RunAsync(VolumePool pool, VolumeReference volume)
     {
-        MirrorCopy local = await MirrorCopy.GetAsync(pool, volume, token).NoContext();
-        if (local.Role != VolumeMirrorRole.None && local.State.Target != mirror)
-        {
-            string owner = local.State.Target == "" ? "is synchronized by the other cluster" : $"is mirrored to '{local.State.Target}'";
-            throw new VolumeException(ErrorCode.InUse, $"volume {local.Info} {owner}; see 'cairn volume unmirror --help'");
-        }
-
-        MirrorCopy? remote = await FindRemoteAsync(local).NoContext();
-        if (local.Role == VolumeMirrorRole.None)
-        {
-            await local.SetAsync(new() { Id = local.Info.OriginalId, Role = VolumeMirrorRole.Primary, Target = mirror }).NoContext();
-        }
-
+        (MirrorCopy local, MirrorCopy? remote) = await GetCopiesAsync(pool, volume).NoContext();
         (MirrorCopy source, MirrorCopy? destination) = remote is not null ? await SettleRolesAsync(local, remote).NoContext()
             : local.HasRight ? (local, null)
             : throw new VolumeNotFoundException(
                 $"the primary copy of {local.Info} no longer exists; run 'cairn volume promote {local.Info} --force' to use this one");
         (VolumeSnapshot snapshot, VolumeInfo received, long bytes) = await SendAsync(source, destination).NoContext();
         bool isFull = destination is null;
-        destination = await GetUnlessOvertakenAsync(destination?.Pool ?? remotePool, received, snapshot.Name).NoContext();
+        destination = await MirrorCopy.GetAsync(destination?.Pool ?? remotePool, received, token).NoContext();
+        if (destination.Snapshots.LastOrDefault()?.Name != snapshot.Name)
+        {
+            throw destination.CreateOvertakenError();
+        }
+
         (local, remote) = source == local ? (source, destination) : (destination, source);
 
         // A forced promotion may have come in between.
@@ -81,6 +74,30 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
         $"split brain: {Describe(copy)} has changes that {Describe(other)} lacks; to set them aside in a snapshot and continue, "
         + $"run 'cairn volume restore {copy.Info}@{FindBase(copy, other).Name}' in its cluster");
 
+    /// <summary>Returns both copies as they were at one moment. A volume that is not mirrored yet becomes the primary.</summary>
+    private async Task<(MirrorCopy Local, MirrorCopy? Remote)> GetCopiesAsync(VolumePool pool, VolumeReference volume)
+    {
+        MirrorCopy local = await MirrorCopy.GetAsync(pool, volume, token).NoContext();
+        if (local.Role != VolumeMirrorRole.None && local.State.Target != mirror)
+        {
+            string owner = local.State.Target == "" ? "is synchronized by the other cluster" : $"is mirrored to '{local.State.Target}'";
+            throw new VolumeException(ErrorCode.InUse, $"volume {local.Info} {owner}; see 'cairn volume unmirror --help'");
+        }
+
+        // Any user of the volume can write this state, but cannot choose the volume's ID.
+        if (local.Role != VolumeMirrorRole.None && local.State.Id != local.Info.OriginalId)
+        {
+            throw new VolumeException(
+                ErrorCode.PermissionDenied,
+                $"volume {local.Info} claims the mirror of another volume; see 'cairn volume unmirror --help'");
+        }
+
+        MirrorCopy? remote = await FindRemoteAsync(local).NoContext();
+        await (local.Role != VolumeMirrorRole.None ? local.RequireUnchangedAsync()
+            : local.SetAsync(new() { Id = local.Info.OriginalId, Role = VolumeMirrorRole.Primary, Target = mirror })).NoContext();
+        return (local, remote);
+    }
+
     /// <returns>Null if it does not exist, or its first copy is incomplete.</returns>
     private async Task<MirrorCopy?> FindRemoteAsync(MirrorCopy local)
     {
@@ -91,7 +108,7 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
             {
                 (VolumePool pool, VolumeInfo found) = await VolumePool.FindAsync(remotePool.Catalog.Client, target, "", token).NoContext();
                 MirrorCopy remote = await MirrorCopy.GetAsync(pool, found, token).NoContext();
-                return remote.State is not { Target: "" } state || state.Id != (local.State.Id is [_, ..] id ? id : local.Info.OriginalId)
+                return remote.State is not { Target: "" } state || state.Id != local.Info.OriginalId
                     ? throw new VolumeExistsException(
                         $"volume {found} exists in the other cluster, but does not mirror {local.Info}; rename or remove it there")
                     : found.Operation == VolumeOperation.Import ? null : remote;
@@ -150,6 +167,7 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
             }
             catch (VolumeException e) when (e.Reason == ErrorCode.DiffMismatch)
             {
+                await copy.RequireUnchangedAsync().NoContext();
                 return false;
             }
         }
@@ -203,12 +221,6 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
         }
     }
 
-    /// <summary>A process that has stalled must not act on what it saw before another one synchronized the copies.</summary>
-    /// <param name="newest">The name of the newest snapshot that the standby is expected to have.</param>
-    private async Task<MirrorCopy> GetUnlessOvertakenAsync(VolumePool pool, VolumeInfo standby, string newest) =>
-        await MirrorCopy.GetAsync(pool, standby, token).NoContext() is var now && now.Snapshots.LastOrDefault()?.Name == newest ? now
-            : throw new VolumeException(ErrorCode.ConcurrentChange, $"another process has synchronized {Describe(now)} in the meantime");
-
     private async Task<RunningJob> BeginImportAsync(MirrorCopy source, MirrorCopy? destination, VolumeSnapshot snapshot)
     {
         (string id, VolumeInfo volume) = (source.State.Id, snapshot.Volume);
@@ -240,7 +252,7 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
 
     private async Task VerifyAsync(RunningJob job, MirrorCopy destination, MirrorCopy source)
     {
-        await GetUnlessOvertakenAsync(destination.Pool, destination.Info, destination.Snapshots[^1].Name).NoContext();
+        await destination.RequireUnchangedAsync().NoContext();
         try
         {
             Volume before = job.Volume.AtSnapshot((long)job.Job.UndoSnapshot);
