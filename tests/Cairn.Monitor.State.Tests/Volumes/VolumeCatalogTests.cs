@@ -44,16 +44,20 @@ public sealed class VolumeCatalogTests
         Assert.Equal(100_001, listed.Count);
     }
 
-    /// <summary>Backups and standbys are identified by the volume's ID, also after the volume has been removed.</summary>
+    /// <summary>Standbys are identified by the volume's ID, and backups by its first half, also after a move or a removal.</summary>
     [Fact]
-    public void A_client_cannot_give_its_volume_the_ID_of_one_in_another_pool()
+    public void A_command_that_is_repeated_later_does_not_produce_the_same_volume_ID()
     {
-        string victim = _world["v"].Record.Id;
-        _world.World.State = _world.World.State with { Commands = MonitorState.Empty.Commands };
-        _world.Advance(1);
-        VolumeCommand create = new() { Client = new() { Id = 1 }, Create = new() { Size = Size }, Volumes = { GetTarget("gold/v") } };
-        Ok(_world.World.Command(new Command { Id = ByteString.CopyFrom(Convert.FromHexString(victim)), Volume = create }));
-        Assert.NotEqual(victim, _world["gold/v"].Record.Id);
+        string Create(string path)
+        {
+            _world.World.State = _world.World.State with { Commands = MonitorState.Empty.Commands };
+            _world.Advance(1);
+            VolumeCommand create = new() { Client = new() { Id = 1 }, Create = new() { Size = Size }, Volumes = { GetTarget(path) } };
+            Ok(_world.World.Command(new Command { Id = ByteString.CopyFromUtf8("0123456789abcdef"), Volume = create }));
+            return _world[path].Record.Id;
+        }
+
+        Assert.NotEqual(Create("w")[..16], Create("gold/w")[..16]);
     }
 
     [Fact]

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
@@ -134,12 +135,17 @@ internal static class VolumeCommandHandler
     }
 
     /// <summary>
-    /// The command's ID is random, but the client chooses it. The time keeps a client from reusing the ID of an earlier volume, by which it
-    /// would reach that volume's backups.
+    /// The command's ID is random, but a client can repeat its own. The time keeps it from recreating the ID of a volume that has left its
+    /// pool, by which it would reach that volume's standby, or even just the first half, which identifies the volume's backups.
     /// </summary>
-    private static string CreateVolumeId(Draft draft, Command envelope) => draft.FeatureLevel < FeatureGates.WebConsole
-        ? Convert.ToHexStringLower(envelope.Id.Span)
-        : FormattableString.Invariant($"{Convert.ToHexStringLower(envelope.Id.Span[..10])}{draft.StampUnixMs & 0xffff_ffff_ffff:x12}");
+    private static string CreateVolumeId(Draft draft, Command envelope)
+    {
+        string random = Convert.ToHexStringLower(envelope.Id.Span);
+        (long first, long time) = (BinaryPrimitives.ReadInt64BigEndian(envelope.Id.Span), draft.StampUnixMs & 0xffff_ffff_ffff);
+        return draft.FeatureLevel < FeatureGates.WebConsole
+            ? random
+            : FormattableString.Invariant($"{first ^ time:x16}{random[16..20]}{time:x12}");
+    }
 
     private static string Provision(CatalogEditor editor, VolumeCommand command, string id)
     {
