@@ -236,6 +236,16 @@ public sealed class MirrorTests
     });
 
     [Fact]
+    public void A_forged_peer_does_not_lead_to_the_advice_to_remove_the_copy_of_another_volume() => Simulate(async world =>
+    {
+        VolumePool remote = await PairAsync(world);
+        VolumeInfo forger = await world.Pool.CreateAsync("w", ObjectSize, ObjectSize);
+        VolumeMirrorState stolen = (await MirrorCopy.GetAsync(world.Pool, "v", default)).State;
+        await (await MirrorCopy.GetAsync(world.Pool, "w", default)).SetAsync(new(stolen) { Id = forger.Id, Version = 0 });
+        Assert.Equal("w", (await world.Pool.Mirrors.SynchronizeAsync("w", remote, "dr")).Destination.Name);
+    });
+
+    [Fact]
     public void Attempts_that_are_refused_do_not_accumulate_snapshots() => Simulate(async world =>
     {
         VolumePool remote = await PairAsync(world);

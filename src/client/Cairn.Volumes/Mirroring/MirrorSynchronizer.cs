@@ -108,10 +108,17 @@ internal sealed class MirrorSynchronizer(VolumePool remotePool, string mirror, M
             {
                 (VolumePool pool, VolumeInfo found) = await VolumePool.FindAsync(remotePool.Catalog.Client, target, "", token).NoContext();
                 MirrorCopy remote = await MirrorCopy.GetAsync(pool, found, token).NoContext();
-                return remote.State is not { Target: "" } state || state.Id != local.Info.OriginalId
-                    ? throw new VolumeExistsException(
-                        $"volume {found} exists in the other cluster, but does not mirror {local.Info}; rename or remove it there")
-                    : found.Operation == VolumeOperation.Import ? null : remote;
+                if (remote.State is { Target: "" } state && state.Id == local.Info.OriginalId)
+                {
+                    return found.Operation == VolumeOperation.Import ? null : remote;
+                }
+
+                // The recorded peer is only a hint, because any user of the volume can write it.
+                if (ReferenceEquals(target, candidates[^1]))
+                {
+                    throw new VolumeExistsException(
+                        $"volume {found} exists in the other cluster, but does not mirror {local.Info}; rename or remove it there");
+                }
             }
             catch (CairnException e) when (e is VolumeNotFoundException or PoolNotFoundException)
             {
