@@ -45,19 +45,17 @@ public sealed class VolumeCatalogTests
     }
 
     /// <summary>Standbys are identified by the volume's ID, and backups by its first half, also after a move or a removal.</summary>
-    [Fact]
-    public void A_command_that_is_repeated_later_does_not_produce_the_same_volume_ID()
+    [Theory]
+    [InlineData(FeatureGates.WebConsole - 1, "3031323334353637")]
+    [InlineData(FeatureGates.WebConsole, "cfcecdcccbcac9c8")]
+    public void The_leader_determines_the_first_half_of_a_volume_ID(uint level, string expected)
     {
-        string Create(string path)
-        {
-            _world.World.State = _world.World.State with { Commands = MonitorState.Empty.Commands };
-            _world.Advance(1);
-            VolumeCommand create = new() { Client = new() { Id = 1 }, Create = new() { Size = Size }, Volumes = { GetTarget(path) } };
-            Ok(_world.World.Command(new Command { Id = ByteString.CopyFromUtf8("0123456789abcdef"), Volume = create }));
-            return _world[path].Record.Id;
-        }
-
-        Assert.NotEqual(Create("w")[..16], Create("gold/w")[..16]);
+        CatalogWorld world = new(CreateCluster(level));
+        VolumeCommand create = new() { Client = new() { Id = 1 }, Create = new() { Size = Size }, Volumes = { GetTarget("w") } };
+        Change change = world.World.Change(new Command { Id = ByteString.CopyFromUtf8("0123456789abcdef"), Volume = create });
+        change.Sender.Salt = ulong.MaxValue;
+        Ok(world.World.Apply(change)[0]);
+        Assert.Equal($"{expected}3839616263646566", world["w"].Record.Id);
     }
 
     [Fact]

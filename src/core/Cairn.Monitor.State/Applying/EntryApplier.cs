@@ -214,7 +214,7 @@ internal static class EntryApplier
         {
             string entity = change.Sender?.Entity ?? "";
             ChangeResult result = command.Volume is not null
-                ? VolumeCommandHandler.Apply(draft, command, entity)
+                ? VolumeCommandHandler.Apply(draft, command, entity, change.Sender?.Salt ?? 0)
                 : PoolIdentityHandler.Validate(draft, command) ?? CatalogLoader.RefuseLegacyCommand(draft, command)
                     ?? CommandDispatcher.Apply(draft, command, entity);
             OperationHandler.TrackCaRotation(draft, map.Revocations.TrustedCas, entity);

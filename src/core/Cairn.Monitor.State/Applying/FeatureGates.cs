@@ -95,7 +95,7 @@ public static class FeatureGates
 
     /// <summary>
     /// Clients can add records to the cluster log and change capabilities conditionally, and a move records the original IDs of snapshots.
-    /// The ID of a new volume depends on the time. OSDs do not need to support this level.
+    /// The leader salts the ID of a new volume. OSDs do not need to support this level.
     /// </summary>
     public const uint WebConsole = FeatureLevel.WebConsole;
 

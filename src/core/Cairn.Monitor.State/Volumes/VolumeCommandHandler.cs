@@ -28,7 +28,7 @@ internal static class VolumeCommandHandler
     private const int MaxTextLength = 255;
     private const uint DefaultObjectBytes = 4 << 20;
 
-    public static ChangeResult Apply(Draft draft, Command envelope, string entity)
+    public static ChangeResult Apply(Draft draft, Command envelope, string entity, ulong salt)
     {
         VolumeCommand command = envelope.Volume;
         if (draft.Map.VolumeFences is null)
@@ -39,7 +39,7 @@ internal static class VolumeCommandHandler
         return CatalogEditor.Run(draft, entity, editor =>
         {
             VolumeRefusedException.ThrowIf(Validate(command));
-            string id = CreateVolumeId(draft, envelope);
+            string id = CreateVolumeId(envelope.Id.Span, draft.FeatureLevel < FeatureGates.WebConsole ? 0 : salt);
             bool isKnown = command.ActionCase < Action.Provision
                 || draft.FeatureLevel >= (command.ActionCase < Action.MovePace ? FeatureGates.Publications : FeatureGates.VolumeMoves);
             string message = (isKnown ? command.ActionCase : Action.None) switch
@@ -135,17 +135,11 @@ internal static class VolumeCommandHandler
     }
 
     /// <summary>
-    /// The command's ID is random, but a client can repeat its own. The time keeps it from recreating the ID of a volume that has left its
-    /// pool, by which it would reach that volume's standby, or even just the first half, which identifies the volume's backups.
+    /// A client can repeat its command ID, or search for similar ones. The salt keeps it from recreating the ID of a volume that has left
+    /// its pool, or even just the first half, by which it would reach that volume's standby and backups.
     /// </summary>
-    private static string CreateVolumeId(Draft draft, Command envelope)
-    {
-        string random = Convert.ToHexStringLower(envelope.Id.Span);
-        (long first, long time) = (BinaryPrimitives.ReadInt64BigEndian(envelope.Id.Span), draft.StampUnixMs & 0xffff_ffff_ffff);
-        return draft.FeatureLevel < FeatureGates.WebConsole
-            ? random
-            : FormattableString.Invariant($"{first ^ time:x16}{random[16..20]}{time:x12}");
-    }
+    private static string CreateVolumeId(ReadOnlySpan<byte> commandId, ulong salt) =>
+        $"{BinaryPrimitives.ReadUInt64BigEndian(commandId) ^ salt:x16}{Convert.ToHexStringLower(commandId[8..])}";
 
     private static string Provision(CatalogEditor editor, VolumeCommand command, string id)
     {

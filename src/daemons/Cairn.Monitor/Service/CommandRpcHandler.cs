@@ -62,6 +62,7 @@ internal sealed class CommandRpcHandler(
         Sender sender = new() { Entity = caller.Name.ToString(), Via = caller.Via, Address = address };
         if (command.Volume is not null)
         {
+            sender.Salt = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
             return await volumes.SubmitAsync(command, sender, cancellationToken);
         }
 
