@@ -1,7 +1,12 @@
 using System.Collections.Concurrent;
+using System.Security.Cryptography;
 using Cairn.Backups;
 using Cairn.Backups.Format;
+using Cairn.Client;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Volumes;
 using Cairn.Volumes;
+using Google.Protobuf;
 
 namespace Cairn.Cluster.Tests.Backups;
 
@@ -270,6 +275,23 @@ public sealed class BackupChainTests(BackupFixture cluster) : IAsyncLifetime
         }));
         Assert.True((await BackUpAsync())[^1].IsFull);
         await CheckAsync();
+    }
+
+    [Fact]
+    public async Task A_client_cannot_predict_the_chain_of_a_volume_that_it_creates()
+    {
+        await using CairnClient client = await cluster.Cluster.ConnectAsync();
+        VolumeCommand create = new()
+        {
+            Client = new() { Id = client.Id }, Create = new() { Size = 4096 },
+            Volumes = { new VolumeTarget { Pool = _volume.PoolId, Name = "chosen" } },
+        };
+        await client.SendCommandAsync(new Command { Id = ByteString.CopyFromUtf8("0123456789abcdef"), Volume = create }.ToByteArray());
+
+        string predicted = Convert.ToHexStringLower(SHA256.HashData("0123456789abcdefclient.admin"u8));
+        string id = (await Pool.GetAsync("chosen")).Id;
+        Assert.Equal(predicted[16..32], id[16..]);
+        Assert.NotEqual(predicted[..16], id[..16]);
     }
 
     [Fact]
