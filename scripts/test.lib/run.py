@@ -20,7 +20,7 @@ PROCESS_TESTS = ["Cairn.Cluster.Tests", "Cairn.Monitor.Tests"]
 # The slowest in-process projects start first, so that none of them is left running alone at the end.
 SLOW_TESTS = ["Cairn.Store.Tests", "Cairn.Simulation.Tests"]
 # Only a limit against hangs.
-HANG_SECONDS = 3600
+HANG_SECONDS = 1800
 NO_TESTS_RAN = 8  # An exit code of Microsoft.Testing.Platform.
 # Every process of this run inherits the variable, including the daemons that test clusters start in sessions of their own.
 RUN_VARIABLE, RUN_ID = "TEST_RUN_ID", str(uuid.uuid4())
