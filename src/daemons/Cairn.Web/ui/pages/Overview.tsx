@@ -1,3 +1,4 @@
+import { useMemo } from 'preact/hooks'
 import { Act } from '../Action'
 import { useQuery, type Api } from '../api'
 import { Chart } from '../Chart'
@@ -14,6 +15,8 @@ export function toneOf({ status, sentence }: Api['Overview']): Tone {
 
 export function Overview() {
   const [overview, history, topology] = [useQuery('/api/overview'), useQuery('/api/history'), useQuery('/api/topology')]
+  // Thousands of disks are not rendered again for each answer to the other queries.
+  const disks = useMemo(() => topology.data && <Disks topology={topology.data} />, [topology.data])
   return (
     <Page title="Overview">
       <Loaded query={overview}>
@@ -39,7 +42,7 @@ export function Overview() {
         )}
       </Loaded>
       {history.data && <Charts samples={history.data.samples} />}
-      {topology.data && <Disks topology={topology.data} />}
+      {disks}
     </Page>
   )
 }
