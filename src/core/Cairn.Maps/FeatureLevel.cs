@@ -49,6 +49,9 @@ public static class FeatureLevel
     /// <summary>The cluster log records the changes that the web console makes in pools, and moved snapshots keep their first ID.</summary>
     public const uint WebConsole = 17;
 
+    /// <summary>A command that names a pool can require that the name still refers to the same pool.</summary>
+    public const uint PoolPreconditions = 18;
+
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = WebConsole;
+    public const uint Latest = PoolPreconditions;
 }

@@ -17,7 +17,7 @@ public sealed class PoolAdmin
 
     internal PoolAdmin(MonitorConnection monitors) => _monitors = monitors;
 
-    /// <summary>The names of the settings that <see cref="SetAsync"/> accepts.</summary>
+    /// <summary>The names of the settings that <c>SetAsync</c> accepts.</summary>
     public static IReadOnlyList<string> SettingNames { get; } = [.. PoolOptions.All.Select(static o => o.Name)];
 
     /// <summary>Creates a pool.</summary>
@@ -62,9 +62,19 @@ public sealed class PoolAdmin
         string name, string confirmName, bool confirm = false, bool force = false, CancellationToken cancellationToken = default)
     {
         PoolRemove remove = new() { Name = name, ConfirmName = confirmName, Confirm = confirm, Force = force };
-        remove.ListedEmpty = !confirm && !force && await IsEmptyAsync(name, cancellationToken);
+        if (!confirm && !force && await FindIfEmptyAsync(name, cancellationToken) is { } id)
+        {
+            (remove.ListedEmpty, remove.ExpectedId) = (true, id);
+        }
+
         return await _monitors.ApplyAsync(new() { PoolRemove = remove }, cancellationToken);
     }
+
+    /// <summary>Removes a pool from <see cref="ListAsync"/> and all its objects, even if it is not empty.</summary>
+    /// <exception cref="AdminException">Its name now refers to another pool, or its volumes are open.</exception>
+    public Task<CommandOutcome> RemoveAsync(PoolInfo pool, CancellationToken cancellationToken = default) => _monitors.ApplyAsync(
+        new() { PoolRemove = new() { Name = pool.Name, ConfirmName = pool.Name, Confirm = true, ExpectedId = pool.Id } },
+        cancellationToken);
 
     /// <summary>Renames a pool.</summary>
     /// <param name="confirm">Whether to proceed even if clients lose access to volumes that they have open.</param>
@@ -78,6 +88,15 @@ public sealed class PoolAdmin
     public Task<CommandOutcome> SetAsync(
         string pool, string setting, string value, bool force = false, CancellationToken cancellationToken = default) =>
         _monitors.ApplyAsync(GetSetCommand(pool, setting, value, force), cancellationToken);
+
+    /// <summary>Changes a setting of a pool from <see cref="ListAsync"/>.</summary>
+    /// <exception cref="AdminException">Its name now refers to another pool, or the value is invalid or unsafe.</exception>
+    public Task<CommandOutcome> SetAsync(PoolInfo pool, string setting, string value, CancellationToken cancellationToken = default)
+    {
+        Command command = GetSetCommand(pool.Name, setting, value, force: false);
+        command.PoolSet.ExpectedId = pool.Id;
+        return _monitors.ApplyAsync(command, cancellationToken);
+    }
 
     internal static Command GetSetCommand(string pool, string setting, string value, bool force)
     {
@@ -110,8 +129,8 @@ public sealed class PoolAdmin
             static p => new AutoscalePlan(p.Name, p.Enabled, p.Bytes, p.PgNum, p.TargetPgNum, p.Reason, p.NextPgNum, p.WaitReason)),
     ];
 
-    /// <returns>False if the pool has an object, or cannot be listed.</returns>
-    private async Task<bool> IsEmptyAsync(string name, CancellationToken cancellationToken)
+    /// <returns>The pool's ID, or null if it has an object or cannot be listed.</returns>
+    private async Task<long?> FindIfEmptyAsync(string name, CancellationToken cancellationToken)
     {
         using TimeoutSource limit = new(ListTimeout, _monitors.Time, cancellationToken);
         try
@@ -119,13 +138,14 @@ public sealed class PoolAdmin
             CairnClient client = await _monitors.GetClientAsync(limit.Token);
             PoolContext pool = await client.OpenPoolAsync(name, limit.Token);
             bool hasDirectory = client.Map.FindPool(name)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true;
-            return await pool.ListAllObjectsAsync(limit.Token)
+            bool isEmpty = await pool.ListAllObjectsAsync(limit.Token)
                 .AllAsync(o => hasDirectory && o is { Namespace: "", Name: VolumeDirectory.ObjectName }, limit.Token);
+            return isEmpty ? pool.PoolId : null;
         }
         catch (Exception e) when (e is CairnException or AdminException or OperationCanceledException)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            return false;
+            return null;
         }
     }
 

@@ -99,6 +99,9 @@ public static class FeatureGates
     /// </summary>
     public const uint WebConsole = FeatureLevel.WebConsole;
 
+    /// <summary>The monitors check the expected ID of a pool that is changed or removed. OSDs do not need to support this level.</summary>
+    public const uint PoolPreconditions = FeatureLevel.PoolPreconditions;
+
     /// <summary>The highest feature level that this release can apply.</summary>
     public const uint Latest = FeatureLevel.Latest;
 
@@ -119,6 +122,7 @@ public static class FeatureGates
         ObjectLeases => "object locks, watches, binary omap keys",
         VolumeMoves => "moving and mirroring volumes, backup policies",
         WebConsole => "managing S3 and backups in the web console",
+        PoolPreconditions => "protection against removing a pool that was renamed concurrently",
         _ => $"the features of level {level}",
     };
 

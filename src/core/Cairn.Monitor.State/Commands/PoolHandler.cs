@@ -17,6 +17,11 @@ internal static class PoolHandler
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Name}' does not exist");
         }
 
+        if (PoolIdentityHandler.ValidateName(draft, pool, command.HasExpectedId ? command.ExpectedId : null) is { } renamed)
+        {
+            return renamed;
+        }
+
         if (command.ConfirmName != command.Name)
         {
             return ChangeResult.Refused(

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.IO.Hashing;
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Namespaces;
@@ -7,7 +8,7 @@ using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Commands;
 
-/// <summary>Assigns and checks <see cref="Maps.OsdMap.PoolIdentities"/>.</summary>
+/// <summary>Assigns and checks <see cref="OsdMap.PoolIdentities"/>.</summary>
 internal static class PoolIdentityHandler
 {
     /// <summary>
@@ -35,6 +36,12 @@ internal static class PoolIdentityHandler
             ? ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool {stale.Pool} does not exist")
             : null;
     }
+
+    /// <summary>Rejects a command that is meant for another pool with the same name.</summary>
+    public static ChangeResult? ValidateName(Draft draft, Pool pool, long? expectedId) =>
+        draft.FeatureLevel >= FeatureGates.PoolPreconditions && (expectedId ?? pool.Id) != pool.Id
+            ? ChangeResult.Refused(ErrorCode.ConcurrentChange, $"the name '{pool.Name}' now refers to another pool, so nothing was changed")
+            : null;
 
     /// <summary>
     /// Forces the identities into the next incremental when an OSD first boots with a release that checks them. Its previous release may

@@ -20,6 +20,11 @@ internal static class PoolSetHandler
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Pool}' does not exist");
         }
 
+        if (PoolIdentityHandler.ValidateName(draft, pool, command.HasExpectedId ? command.ExpectedId : null) is { } renamed)
+        {
+            return renamed;
+        }
+
         (Pool? changed, ChangeResult? problem) = ApplyChange(draft, pool, command);
         if (changed is null)
         {
