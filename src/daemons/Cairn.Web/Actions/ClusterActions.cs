@@ -90,17 +90,25 @@ internal static class ClusterActions
 
     private static async Task<ActionPlan> PlanSettingAsync(PlanContext c)
     {
-        (string pool, string setting, string value) = (c["pool"], c["setting"], c["value"]);
-        string now = (await c.Admin.Pools.GetSettingsAsync(pool, null, c.Token)).GetValueOrDefault(setting, "not set");
-        PoolUsage? usage = (await c.Admin.Cluster.GetSpaceUsageAsync(c.Token)).Pools.FirstOrDefault(p => p.Name == pool);
+        (PoolInfo pool, PoolUsage? usage) = await FindPoolAsync(c);
+        (string setting, string value) = (c["setting"], c["value"]);
+        string now = (await c.Admin.Pools.GetSettingsAsync(pool.Name, setting, c.Token))[setting];
         ulong? used = setting switch { "quota_max_bytes" => usage?.Bytes, "quota_max_objects" => usage?.Objects, _ => null };
         bool isWeaker = setting is "size" or "min_size" && int.TryParse(value, out int copies) && copies < int.Parse(now, null);
         string effect = isWeaker ? "The pool then survives fewer failures."
             : QuantityParser.ParseBytes(value) is > 0 and var quota && (ulong)quota <= used ? "**The pool is then full, and writes block.**"
             : "";
-        ActionPlan plan = ActionPlan.For(token => c.Admin.Pools.SetAsync(pool, setting, value, false, token), $"It is {now} now. {effect}");
+        ActionPlan plan = ActionPlan.For(token => c.Admin.Pools.SetAsync(pool, setting, value, token), $"It is {now} now. {effect}");
         return OsdActions.Describe(
-            plan with { Confirm = isWeaker ? pool : null }, await c.Admin.Previews.SetPoolAsync(pool, setting, value, c.Token));
+            plan with { Confirm = isWeaker ? pool.Name : null, Identity = $"{pool.Id}" },
+            await c.Admin.Previews.SetPoolAsync(pool.Name, setting, value, c.Token));
+    }
+
+    private static async Task<(PoolInfo Pool, PoolUsage? Usage)> FindPoolAsync(PlanContext c)
+    {
+        PoolInfo pool = (await c.Admin.Pools.ListAsync(c.Token)).FirstOrDefault(p => p.Name == c["pool"])
+            ?? throw new AdminException(ErrorCode.PoolNotFound, $"pool '{c["pool"]}' does not exist");
+        return (pool, (await c.Admin.Cluster.GetSpaceUsageAsync(c.Token)).Pools.FirstOrDefault(p => p.Id == pool.Id));
     }
 
     private static string[] FormatCapabilities(ActionArguments a) =>
@@ -127,15 +135,15 @@ internal static class ClusterActions
 
     private static async Task<ActionPlan> PlanPoolRemovalAsync(PlanContext c)
     {
-        PoolUsage pool = (await c.Admin.Cluster.GetSpaceUsageAsync(c.Token)).Pools.FirstOrDefault(p => p.Name == c["pool"])
-            ?? throw new AdminException(ErrorCode.PoolNotFound, $"pool '{c["pool"]}' does not exist");
+        (PoolInfo pool, PoolUsage? usage) = await FindPoolAsync(c);
         int volumes = (await c.Admin.Volumes.ListAsync(pool.Name, c.Token)).Count;
 
         // A PG that no OSD has reported counts as empty.
         bool isKnown = (await c.Admin.Pgs.ListAsync(pool: pool.Name, states: ["unknown"], cancellationToken: c.Token)).Count == 0;
-        string amount = isKnown ? $"{FormatBytes(pool.Bytes)} in {pool.Objects} objects" : "an unknown amount of data, as OSDs are down";
+        string amount = isKnown && usage is not null ? $"{FormatBytes(usage.Bytes)} in {usage.Objects} objects"
+            : "an unknown amount of data, as the OSDs have not reported all PGs";
         return ActionPlan.For(
-            token => c.Admin.Pools.RemoveAsync(pool.Name, pool.Name, confirm: true, force: false, token),
+            token => c.Admin.Pools.RemoveAsync(pool, token),
             $"Everything in the pool is lost for good: {amount}.",
             pool.Name switch
             {
