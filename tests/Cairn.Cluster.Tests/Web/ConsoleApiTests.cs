@@ -177,6 +177,27 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
         await Cluster.CairnAsync("volume", "info", "vms/reused");
     }
 
+    [Theory]
+    [InlineData("pool-rm", "")]
+    [InlineData("pool-set", ", 'setting': 'size', 'value': '2'")]
+    public async Task An_action_on_a_pool_spares_another_pool_of_that_name(string action, string more)
+    {
+        string arguments = $"{{'pool': '{action}'{more}}}";
+        using ApiClient admin = await Console.LogInAsync();
+        await Cluster.CairnAsync("pool", "create", action, "--pg-num", "1");
+        string? identity = (string?)(await admin.ActAsync($"{action}/preview", arguments)).Expect(OK)["identity"];
+        await Cluster.CairnAsync("pool", "rename", action, $"{action}-renamed");
+        await Cluster.CairnAsync("pool", "create", action, "--pg-num", "1");
+        (await admin.ActAsync(action, arguments, action, identity)).Expect(Conflict, "CONCURRENT_CHANGE");
+    }
+
+    [Fact]
+    public async Task A_mistyped_pool_setting_is_refused()
+    {
+        using ApiClient admin = await Console.LogInAsync();
+        (await admin.ActAsync("pool-set", "{'pool': 'vms', 'setting': 'min-size', 'value': '2'}")).Expect(Conflict, "min_size");
+    }
+
     [Fact]
     public async Task The_front_end_agrees_with_the_types_in_the_OpenAPI_document() => (await CairnExecutable.RunAsync(
         "/bin/sh", ["-c", "cd \"$0\" && npm run --silent check", ConsoleProcess.FrontEnd],
@@ -202,7 +223,7 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
               claims: { email: ['email', 'email_verified'] },
               conformIdTokenClaims: false,
               findAccount: (_, sub) => ({ accountId: sub, claims: use =>
-                sub == 'split' ? use == 'userinfo' ? { sub, email: 'split@example.com' } : { sub, email_verified: true }
+                sub == 'split' ? use == 'userinfo' ? { sub, email: 'split@example.com' } : { sub, email: [], email_verified: true }
                 : use == 'userinfo' ? { sub, email: `${sub}@example.com`, email_verified: sub != 'unverified' } : { sub } }),
             }).listen(7000, '{{Cluster.Address}}', () => console.log('listening'))
             process.stdin.on('end', process.exit).resume()

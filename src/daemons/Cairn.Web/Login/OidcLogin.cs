@@ -68,10 +68,9 @@ internal sealed class OidcLogin
 
             // The handler relies on TLS alone for a token from the token endpoint, if it has no signature.
             options.Events.OnTokenValidated = token => token.SecurityToken.RawSignature is { Length: > 0 }
-                ? RequireAddressWithVerificationAsync(token.SecurityToken.Payload.ContainsKey)
+                ? RequireAddressWithVerificationAsync(JsonElement.Parse(token.SecurityToken.Payload.SerializeToJson()))
                 : throw new AdminException(ErrorCode.PermissionDenied, "the provider has not signed the ID token");
-            options.Events.OnUserInformationReceived =
-                info => RequireAddressWithVerificationAsync(claim => info.User.RootElement.TryGetProperty(claim, out _));
+            options.Events.OnUserInformationReceived = info => RequireAddressWithVerificationAsync(info.User.RootElement);
             options.Events.OnTicketReceived = ticket =>
             {
                 ticket.HandleResponse();
@@ -120,8 +119,9 @@ internal sealed class OidcLogin
     }
 
     /// <summary>The claims of both responses are merged, so one of them must not vouch for an address that only the other names.</summary>
-    private Task RequireAddressWithVerificationAsync(Func<string, bool> hasClaim) =>
-        _settings.Claim == "email" && hasClaim("email_verified") && !hasClaim("email")
+    private Task RequireAddressWithVerificationAsync(JsonElement claims) =>
+        _settings.Claim == "email" && claims.TryGetProperty("email_verified", out _)
+        && !(claims.TryGetProperty("email", out JsonElement address) && address.ValueKind == JsonValueKind.String)
             ? throw new AdminException(ErrorCode.PermissionDenied, "the provider has sent 'email_verified' without the address")
             : Task.CompletedTask;
 
