@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text.Json;
 using Cairn.Cluster.Tests.Harness;
 
@@ -13,7 +12,7 @@ public sealed class CrashReportTests
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
         string leader = await cluster.GetLeaderAsync();
         string other = leader == "mon.a" ? "mon.b" : "mon.a";
-        await KillAsync(cluster, "osd.1", other);
+        await cluster.CrashAsync("osd.1", other);
         await cluster.DevAsync("stop", "osd.2");
         await cluster.DevAsync("kill", "osd.0"); // A deliberate kill, as used in tests and demonstrations.
         await cluster.DevAsync("start", "all");
@@ -28,17 +27,5 @@ public sealed class CrashReportTests
 
         await cluster.CairnAsync("crash", "archive", "--all");
         await cluster.WaitForAsync("no warning", static s => s.Health.Checks.All(static c => c.Code != "RECENT_CRASH"));
-    }
-
-    private static async Task KillAsync(TestCluster cluster, params string[] names)
-    {
-        using JsonDocument status = JsonDocument.Parse(await cluster.DevAsync("status", "--format", "json"));
-        foreach (JsonElement daemon in status.RootElement.GetProperty("daemons").EnumerateArray()
-            .Where(d => names.Contains(d.GetProperty("name").GetString())))
-        {
-            using Process process = Process.GetProcessById(daemon.GetProperty("pid").GetInt32());
-            process.Kill();
-            await process.WaitForExitAsync();
-        }
     }
 }

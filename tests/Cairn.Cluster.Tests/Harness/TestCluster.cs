@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Text.Json;
 using Cairn.Client;
 using Cairn.Messaging.Wire;
@@ -46,6 +47,20 @@ public sealed class TestCluster : IAsyncDisposable
     public Task<ProcessResult> TryCairnAsync(params string[] arguments) => CairnExecutable.RunAsync("cairn", arguments, Environment);
 
     public Task<string> DevAsync(string verb, params string[] names) => CairnAsync(["dev", verb, .. names, "--dir", DataDirectory]);
+
+    /// <summary>Kills daemons so that they report a crash at their next start, which they do not after <c>cairn dev kill</c>.</summary>
+    public async Task CrashAsync(params string[] names)
+    {
+        // The status exits with 1 if any daemon is stopped.
+        using JsonDocument status = JsonDocument.Parse((await TryCairnAsync("dev", "status", "-fjson", "--dir", DataDirectory)).Output);
+        foreach (JsonElement daemon in status.RootElement.GetProperty("daemons").EnumerateArray()
+            .Where(d => names.Contains(d.GetProperty("name").GetString())))
+        {
+            using Process process = Process.GetProcessById(daemon.GetProperty("pid").GetInt32());
+            process.Kill();
+            await process.WaitForExitAsync();
+        }
+    }
 
     public Task<CairnClient> ConnectAsync() => CairnClient.ConnectAsync(CairnClientOptions.FromFile(ConfPath, "client.admin"));
 

@@ -1,4 +1,13 @@
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
+using Cairn.Security;
+using Google.Protobuf;
+using Grpc.Net.Client;
 using Microsoft.Playwright;
 
 namespace Cairn.Cluster.Tests.Web;
@@ -70,14 +79,13 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         await ChangeS3Async(browser);
         await ChangeSettingsAsync(browser);
         await ChangeOsdsAsync(browser);
+        await FixWarningsAsync(browser);
 
-        // These two buttons need a crash and several hosts. A failed OSD has a test of its own.
+        // A failed OSD has a test of its own.
         using ApiClient api = await fixture.Console.LogInAsync();
-        (await api.ActAsync("crash-archive", "{}")).Expect(System.Net.HttpStatusCode.OK);
-        (await api.ActAsync("encryption-set-mode-secure", "{}")).Expect(System.Net.HttpStatusCode.OK);
         Assert.Equal(
-            ["crash-archive", "encryption-set-mode-secure", "osd-replace"],
-            (await api.GetAsync("session")).Body["actions"]!.AsArray().Select(static a => (string)a!["id"]!).Except(browser.Done).Order());
+            ["osd-replace"],
+            (await api.GetAsync("session")).Body["actions"]!.AsArray().Select(static a => (string)a!["id"]!).Except(browser.Done));
         string log = await Cluster.CairnAsync("log", "--entity", "client.cairn-web");
         Assert.All(
             ["s3 user rm bob", "backup policy rm nightly", "volume rm vms/a", "pool rm scratch scratch", "osd drain osd.4", "scrub vms"],
@@ -212,6 +220,45 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         await browser.SelectAsync("OSDs", "osd.4");
         await browser.RunAsync("osd-retire");
         await browser.Page.GetByLabel("Select osd.4").WaitForAsync(new() { State = WaitForSelectorState.Detached });
+    }
+
+    private async Task FixWarningsAsync(ConsoleBrowser browser)
+    {
+        await Cluster.CrashAsync("osd.0");
+        await Cluster.DevAsync("start", "osd.0");
+        await browser.GoAsync("");
+        await browser.SeeAsync("osd.0 crashed recently");
+        await browser.RunAsync("crash-archive");
+        await Cluster.WaitForAsync("no crash warning", static s => s.Health.Checks.All(static c => c.Code != "RECENT_CRASH"));
+
+        await BootRemoteOsdAsync(10);
+        await BootRemoteOsdAsync(11);
+        await Cluster.CairnAsync("osd", "down", "10", "11");
+        await browser.SeeAsync("data is sent between hosts without encryption");
+        await browser.RunAsync("encryption-set-mode-secure");
+        await Cluster.WaitForAsync("encryption", static s => s.Health.Checks.All(static c => c.Code != "NETWORK_UNENCRYPTED"));
+        await Cluster.CairnAsync("osd", "rm", "10", "11", "--yes-i-really-mean-it");
+    }
+
+    /// <summary>
+    /// Only traffic between hosts raises a warning, so this boots an OSD without a process or a weight at an address that is reserved
+    /// for documentation. A monitor's certificate can forward a call for any daemon.
+    /// </summary>
+    private async Task BootRemoteOsdAsync(int osd)
+    {
+        CairnConfig config = CairnConfig.Load(Cluster.ConfPath, "client.admin");
+        using GrpcChannel channel = GrpcChannelFactory.Create(
+            config.MonitorHosts[0], EntityIdentity.Load(config.TlsDirectory, EntityName.Parse("mon.a")), EntityType.Monitor);
+        MonitorService.MonitorServiceClient monitor = new(channel);
+        (ByteString uuid, string address) = (ByteString.CopyFrom(Guid.NewGuid().ToByteArray()), $"192.0.2.{osd}:6800");
+        await monitor.SubmitCommandAsync(new Command { Id = uuid, OsdCreate = new() { Id = osd, Uuid = uuid } });
+        await monitor.OsdBootAsync(
+            new()
+            {
+                Osd = osd, Uuid = uuid, DataAddress = address, HeartbeatAddress = address, AdminAddress = address, Incarnation = 1,
+                FeatureLevel = FeatureLevel.Latest,
+            },
+            new Grpc.Core.Metadata { { "cairn-on-behalf-of", $"osd.{osd}" } });
     }
 
     private Task WaitForAsync(string text, params string[] command) =>
