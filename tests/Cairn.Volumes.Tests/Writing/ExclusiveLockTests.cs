@@ -40,6 +40,20 @@ public sealed class ExclusiveLockTests
         Assert.Equal((false, true), (written, other));
     });
 
+    /// <summary>Both the interruption of the lock and the close stop the flattening, which only a write would have started.</summary>
+    [Fact]
+    public void A_clone_can_be_closed_after_its_lock_was_broken_before_the_first_write() => Simulate(async world =>
+    {
+        await world.CreateCloneAsync();
+        Volume volume = await world.Pool.OpenAsync("c");
+        await volume.AcquireLockAsync();
+        await (await world.AddHostAsync("other")).Pool.BreakLockAsync("c");
+        await world.UntilAsync(() => volume.Lost.IsCompleted);
+
+        Task closing = volume.DisposeAsync().ToTask();
+        await world.UntilAsync(() => closing.IsCompletedSuccessfully);
+    });
+
     /// <summary>No caller is waiting for it any more, and it would lock out all other clients for the life of the process.</summary>
     [Fact]
     public void A_lock_that_is_being_acquired_when_the_volume_is_closed_is_released() => Simulate(async world =>

@@ -31,10 +31,12 @@ internal sealed class Flattener(Volume volume, TimeProvider time)
     public async Task StopAsync()
     {
         await _stopping.CancelNoContext();
-        if (Interlocked.Exchange(ref _hasStarted, 1) == 1)
+        if (Interlocked.Exchange(ref _hasStarted, 1) == 0)
         {
-            await _stopped.Task.NoContext();
+            _stopped.SetResult(); // It can no longer start, and a second call must not wait for it.
         }
+
+        await _stopped.Task.NoContext();
     }
 
     private async Task RunAsync(CloneLayer clone)
