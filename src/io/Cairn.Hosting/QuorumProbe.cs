@@ -151,8 +151,7 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
 
     private static string FormatUnreachableMonitor(MonitorProbeResult unreachable)
     {
-        string[] facts =
-            [.. new[] { unreachable.Name.Length > 0 ? unreachable.Address : "", unreachable.Problem }.Where(static f => f.Length > 0)];
-        return facts.Length == 0 ? unreachable.ToString() : $"{unreachable} ({string.Join(", ", facts)})";
+        string reason = unreachable.Problem.Length > 0 ? unreachable.Problem : "timed out";
+        return unreachable.Name.Length > 0 ? $"{unreachable} ({unreachable.Address}, {reason})" : $"{unreachable} ({reason})";
     }
 }

@@ -20,8 +20,8 @@ public sealed class QuorumProbeResultTests
     public void Without_a_quorum_the_unreachable_monitors_are_listed_with_their_addresses()
     {
         Assert.Equal(
-            "no quorum: mon.a is running; no response from mon.b (10.0.0.2:3300, Connection refused), mon.c (10.0.0.3:3300); "
-            + "start one of them",
+            "no quorum: mon.a is running; no response from mon.b (10.0.0.2:3300, Connection refused), "
+            + "mon.c (10.0.0.3:3300, timed out); start one of them",
             new QuorumProbeResult([A, B, C]).GetNoQuorumReason());
         Assert.StartsWith(
             "none of the monitors in mon_host answers: 10.0.0.2:3300 (Connection refused); start them, or update mon_host",
