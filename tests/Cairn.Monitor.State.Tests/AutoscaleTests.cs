@@ -116,6 +116,19 @@ public sealed class AutoscaleTests
     }
 
     [Fact]
+    public void A_step_in_flight_spares_another_pool_that_has_taken_the_name()
+    {
+        CreatePool("data", 4000 * GiB);
+        PoolSet split = PgAutoscaler.CreateStepCommand(GetPlan("data"));
+        ApplyStep(GetPlan("data"));
+        PoolSet migration = Assert.Single(PgpNumPolicy.Evaluate(_world.Map, GetViews));
+        _world.Command(new Command { PoolRename = new PoolRename { Name = "data", NewName = "old" } });
+        CreatePool("data", 0);
+
+        Assert.All([split, migration], step => ResultAssert.Is(ErrorCode.ConcurrentChange, _world.Command(new Command { PoolSet = step })));
+    }
+
+    [Fact]
     public void A_new_pool_has_no_autoscale_mode_while_older_monitors_are_present()
     {
         World older = World.WithOsds(3, logFeatureLevel: FeatureGates.Operations - 1);

@@ -43,6 +43,7 @@ public static class PgAutoscaler
     public static PoolSet CreateStepCommand(PoolScalingPlan poolPlan) => new()
     {
         Pool = poolPlan.Pool.Name,
+        ExpectedId = poolPlan.Pool.Id,
         Variable = "pg_num",
         Value = poolPlan.NextPgNum.ToString(CultureInfo.InvariantCulture),
         AutoscalerReason = $"target is {poolPlan.TargetPgNum}; {poolPlan.Reason}",

@@ -35,6 +35,7 @@ public static class PgpNumPolicy
                     new PoolSet
                     {
                         Pool = pool.Name,
+                        ExpectedId = pool.Id,
                         Variable = "pgp_num",
                         Value = pool.PgNum.ToString(System.Globalization.CultureInfo.InvariantCulture),
                     });
