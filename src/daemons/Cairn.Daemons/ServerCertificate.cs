@@ -9,6 +9,9 @@ namespace Cairn.Daemons;
 /// <summary>The operator's certificate. New connections use the files' new contents as soon as the certificate and the key match.</summary>
 public sealed partial class ServerCertificate
 {
+    /// <summary>OpenSSL loads a shorter key, but then fails every handshake.</summary>
+    private const int MinRsaBits = 2048;
+
     private readonly string[] _paths;
     private readonly ILogger _logger;
     private readonly Lock _gate = new();
@@ -70,6 +73,12 @@ public sealed partial class ServerCertificate
             if (!texts.SequenceEqual(_texts))
             {
                 X509Certificate2 leaf = X509Certificate2.CreateFromPem(texts[0], texts[1]);
+                using RSA? rsa = leaf.GetRSAPublicKey();
+                if (rsa?.KeySize < MinRsaBits)
+                {
+                    throw new CryptographicException($"the RSA key has only {rsa.KeySize} bits, but needs at least {MinRsaBits}");
+                }
+
                 X509Certificate2Collection chain = [];
                 chain.ImportFromPem(texts[0]);
                 (_context, _texts) = (SslStreamCertificateContext.Create(leaf, chain, offline: true), texts);

@@ -27,12 +27,15 @@ internal sealed class GatewayProcess(TestCluster cluster, int port, params strin
     public AmazonS3Client Connect(AWSCredentials user, bool isHttps = false) => new(
         user, new AmazonS3Config { ServiceURL = GetUrl(isHttps), ForcePathStyle = true, MaxErrorRetry = 0, HttpClientFactory = _http });
 
-    public void WriteCertificate(string name)
+    public void WriteCertificate(string name, int? rsaBits = null)
     {
-        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        using AsymmetricAlgorithm key = rsaBits is { } bits ? RSA.Create(bits) : ECDsa.Create(ECCurve.NamedCurves.nistP256);
         SubjectAlternativeNameBuilder names = new();
         names.AddIpAddress(System.Net.IPAddress.Parse(cluster.Address));
-        CertificateRequest request = new($"CN={name}", key, HashAlgorithmName.SHA256) { CertificateExtensions = { names.Build() } };
+        CertificateRequest request = key is RSA rsa
+            ? new($"CN={name}", rsa, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1)
+            : new($"CN={name}", (ECDsa)key, HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(names.Build());
         using X509Certificate2 certificate = request.CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.UnixEpoch.AddYears(100));
         File.WriteAllLines(CertificatePath, [certificate.ExportCertificatePem(), key.ExportPkcs8PrivateKeyPem()]);
     }

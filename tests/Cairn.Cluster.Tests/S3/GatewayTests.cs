@@ -185,7 +185,9 @@ public sealed class GatewayTests(GatewayFixture s3) : GatewayTestBase(s3)
         await File.WriteAllTextAsync(S3.Gateways[0].CertificatePath, "half a file");
         Assert.Equal("CN=second", await GetSubjectAsync());
         await Hang.UntilAsync(() => GetHealthAsync(), health => health.Contains(S3.Gateways[0].CertificatePath, StringComparison.Ordinal));
-        S3.Gateways[0].WriteCertificate("third");
+        S3.Gateways[0].WriteCertificate("weak", rsaBits: 1024);
+        Assert.Equal("CN=second", await GetSubjectAsync());
+        S3.Gateways[0].WriteCertificate("third", rsaBits: 2048);
         Assert.Equal("CN=third", await GetSubjectAsync());
 
         async Task<string> GetSubjectAsync()
