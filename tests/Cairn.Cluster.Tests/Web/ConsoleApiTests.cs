@@ -2,6 +2,9 @@ using System.Buffers.Text;
 using System.Diagnostics;
 using System.Text;
 using System.Text.Json.Nodes;
+using Cairn.Admin;
+using Cairn.Admin.Pools;
+using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 using static System.Net.HttpStatusCode;
 
@@ -191,6 +194,23 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
         (await admin.ActAsync(action, arguments, action, identity)).Expect(Conflict, "CONCURRENT_CHANGE");
     }
 
+    /// <summary>The name can also change hands after the console has checked the pool's identity.</summary>
+    [Fact]
+    public async Task The_monitors_spare_a_pool_that_has_taken_the_name_of_a_listed_one()
+    {
+        await using CairnAdmin admin = new(CairnClientOptions.FromFile(Cluster.ConfPath, "client.admin"));
+        await Cluster.CairnAsync("pool", "create", "listed", "--pg-num", "1");
+        PoolInfo listed = (await admin.Pools.ListAsync()).Single(static p => p.Name == "listed");
+        await Cluster.CairnAsync("pool", "rename", "listed", "listed-renamed");
+        await Cluster.CairnAsync("pool", "create", "listed", "--pg-num", "1");
+
+        Func<Task>[] changes = [() => admin.Pools.SetAsync(listed, "size", "2"), () => admin.Pools.RemoveAsync(listed)];
+        foreach (Func<Task> change in changes)
+        {
+            Assert.Equal(ErrorCode.ConcurrentChange, (await Assert.ThrowsAsync<AdminException>(change)).Reason);
+        }
+    }
+
     [Fact]
     public async Task A_mistyped_pool_setting_is_refused()
     {
@@ -214,7 +234,8 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
             File.Move($"{settings}.new", settings, overwrite: true);
         }
 
-        Admit(string.Join(',', new[] { "alice", "unverified", "split" }.Select(static u => $"\"{u}@example.com\": \"client.web-viewer\"")));
+        string[] listed = ["alice", "unverified", "split", "split-array"];
+        Admit(string.Join(',', listed.Select(static u => $"\"{u}@example.com\": \"client.web-viewer\"")));
         await using ConsoleProcess console = await new ConsoleProcess(Cluster, 7445, "--oidc", settings).StartAsync();
         string script = $$"""
             import Provider from 'oidc-provider'
@@ -223,7 +244,8 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
               claims: { email: ['email', 'email_verified'] },
               conformIdTokenClaims: false,
               findAccount: (_, sub) => ({ accountId: sub, claims: use =>
-                sub == 'split' ? use == 'userinfo' ? { sub, email: 'split@example.com' } : { sub, email: [], email_verified: true }
+                sub.startsWith('split') ? use == 'userinfo' ? { sub, email: `${sub}@example.com` }
+                  : { sub, email_verified: true, ...sub == 'split-array' && { email: [] } }
                 : use == 'userinfo' ? { sub, email: `${sub}@example.com`, email_verified: sub != 'unverified' } : { sub } }),
             }).listen(7000, '{{Cluster.Address}}', () => console.log('listening'))
             process.stdin.on('end', process.exit).resume()
@@ -239,7 +261,7 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
         foreach ((string user, string result) in new[]
         {
             ("mallory", "is not among the console's users"), ("unverified", "has not verified"), ("split", "without the address"),
-            ("alice", "client.web-viewer"),
+            ("split-array", "without the address"), ("alice", "client.web-viewer"),
         })
         {
             await browser.Page.Context.ClearCookiesAsync();
