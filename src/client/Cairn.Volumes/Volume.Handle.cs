@@ -93,9 +93,7 @@ public sealed partial class Volume
         Handle?.RefreshAsync().WaitAsync(cancellationToken) ?? Task.CompletedTask;
 
     /// <summary>Sets up the write path. The handle was refreshed after the lock was acquired, so the parent is current.</summary>
-    internal void OnLockAcquired() => CloneLayer = View.Parent is { } parent
-        ? new CloneLayer(this, parent, _exclusiveLock, _mode.HasFlag(VolumeMode.Job) ? null : new Flattener(this, _catalog.Time))
-        : null;
+    internal void OnLockAcquired() => CloneLayer = View.Parent is { } parent ? new CloneLayer(this, parent, _exclusiveLock) : null;
 
     /// <summary>Reports to the monitors that this process has completed a job.</summary>
     internal Task<VolumeReply> FinishJobAsync(VolumeJobKind kind, CancellationToken cancellationToken)

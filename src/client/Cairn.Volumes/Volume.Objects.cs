@@ -253,15 +253,18 @@ public sealed partial class Volume
 
     /// <summary>Applies steps to an object atomically, retrying as often as necessary.</summary>
     /// <param name="isHint">Whether the change is only a hint, which is not worth waiting for if the pool is full.</param>
+    /// <param name="cancellationToken">If given, it must be linked to <see cref="ExclusiveLock.WritesToken"/>, which it replaces.</param>
     /// <exception cref="NoSpaceException">The pool is full, and the change is only a hint.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    internal async ValueTask ModifyObjectAsync(long number, ObjectOperation steps, bool isHint = false)
+    internal async ValueTask ModifyObjectAsync(
+        long number, ObjectOperation steps, bool isHint = false, CancellationToken cancellationToken = default)
     {
         while (true)
         {
             try
             {
-                await _exclusiveLock.Writes.ExecuteAsync(ObjectNames.Get(number), steps, _exclusiveLock.WritesToken).NoContext();
+                CancellationToken token = cancellationToken.CanBeCanceled ? cancellationToken : _exclusiveLock.WritesToken;
+                await _exclusiveLock.Writes.ExecuteAsync(ObjectNames.Get(number), steps, token).NoContext();
                 return;
             }
             catch (ObjectNotFoundException)

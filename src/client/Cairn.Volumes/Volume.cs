@@ -165,7 +165,6 @@ public sealed partial class Volume : IAsyncDisposable
 
         _retryPolicy.Cancel();
         await _writeSequencer.WhenIdleAsync().NoContext();
-        await (CloneLayer?.StopFlatteningAsync() ?? Task.CompletedTask).NoContext();
         if (Handle is { } handle)
         {
             // After a takeover or a refusal, a client that reconnects cannot write, so it is not worth waiting for.

@@ -40,7 +40,53 @@ public sealed class ExclusiveLockTests
         Assert.Equal((false, true), (written, other));
     });
 
-    /// <summary>Both the interruption of the lock and the close stop the flattening, which only a write would have started.</summary>
+    /// <summary>Other clients are refused a flatten, because the owner of the lock is expected to do it.</summary>
+    [Fact]
+    public void A_clone_is_flattened_by_an_owner_that_does_not_write() => Simulate(async world =>
+    {
+        await world.CreateCloneAsync();
+        await using Volume clone = await world.Pool.OpenAsync("c");
+        await clone.AcquireLockAsync();
+        await world.UntilAsync(() => !clone.Info.IsClone);
+        await world.Pool.RemoveAsync("v", TimeSpan.Zero);
+        AssertBytes(Bytes(7, 4 * ObjectSize), await ReadAllAsync(clone));
+    });
+
+    /// <summary>The copy-ups that were abandoned must not undo what the next owner does.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void A_clone_can_be_closed_while_its_flattening_waits_for_the_OSDs(int replies) => Simulate(async world =>
+    {
+        await world.CreateCloneAsync();
+        Volume clone = await world.Pool.OpenAsync("c");
+        await WriteAsync(clone, 0, 7);
+        world.InterceptReplies((_, reply) =>
+        {
+            if (replies-- == 0)
+            {
+                world.BlockOsds(world.Process);
+            }
+
+            return reply;
+        });
+        await world.DelayAsync(5);
+
+        Task closing = clone.DisposeAsync().ToTask();
+        await world.UntilAsync(() => closing.IsCompletedSuccessfully);
+
+        VolumePool other = (await world.AddHostAsync("other")).Pool;
+        await other.Clones.FlattenAsync("c");
+        await using Volume next = await other.OpenAsync("c");
+        await next.WriteZeroesAsync(ObjectSize, 3 * ObjectSize);
+        world.UnblockAll();
+        await world.DelayAsync(60);
+        AssertBytes([.. Bytes(7, ObjectSize), .. Bytes(0, 3 * ObjectSize)], await world.ReadAsync("c"));
+    });
+
+    /// <summary>Both the interruption of the lock and the close stop the flattening.</summary>
     [Fact]
     public void A_clone_can_be_closed_after_its_lock_was_broken_before_the_first_write() => Simulate(async world =>
     {

@@ -12,8 +12,7 @@ namespace Cairn.Volumes.Clones;
 /// from the parent, and a discard leaves an empty object. No object is removed while the volume is open, because other clients may still
 /// read it as a clone after the last object has been copied up.
 /// </remarks>
-/// <param name="flattener">Flattens the clone while it is being written, or null.</param>
-internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLock exclusiveLock, Flattener? flattener)
+internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLock exclusiveLock)
 {
     /// <summary>
     /// A shorter run of zeros between two data extents is written with them, because each separate extent also has a cost.
@@ -36,13 +35,11 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
 
     public ParentLayer Parent => parent;
 
-    /// <summary>Stops the background flattening, and waits until it has stopped.</summary>
-    public Task StopFlatteningAsync() => flattener?.StopAsync() ?? Task.CompletedTask;
-
     /// <summary>Copies up the parent's data for an object, unless the clone already has the object.</summary>
     /// <param name="isHint">See <see cref="Volume.ModifyObjectAsync"/>.</param>
+    /// <param name="cancellationToken">Abandons the I/O of this call. See <see cref="Volume.ModifyObjectAsync"/>.</param>
     /// <returns>True if the object was copied up.</returns>
-    public async ValueTask<bool> CopyUpAsync(long number, bool isHint = false)
+    public async ValueTask<bool> CopyUpAsync(long number, bool isHint = false, CancellationToken cancellationToken = default)
     {
         bool didCopy = false;
         await exclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
@@ -58,7 +55,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
 
             try
             {
-                didCopy = await CopyUpCoreAsync(number, isHint).NoContext();
+                didCopy = await CopyUpCoreAsync(number, isHint, cancellationToken).NoContext();
             }
             finally
             {
@@ -73,7 +70,6 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     public async ValueTask WriteWithCopyUpAsync(long offset, ReadOnlyMemory<byte> data)
     {
-        flattener?.Start(this);
         long number = offset >> _shift;
         bool coversObject = volume.GetOffsetInObject(offset) == 0
             && offset + data.Length >= Math.Min((number + 1) << _shift, parent.Size);
@@ -122,7 +118,6 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
             return false;
         }
 
-        flattener?.Start(this);
         long start = number << _shift;
         bool coversObject = from <= start && to >= start + volume.Info.ObjectSize;
         if (coversObject)
@@ -156,9 +151,10 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     }
 
     /// <returns>False if the clone already had the object.</returns>
-    private async Task<bool> CopyUpCoreAsync(long number, bool isHint)
+    private async Task<bool> CopyUpCoreAsync(long number, bool isHint, CancellationToken cancellationToken)
     {
-        if (exclusiveLock.Objects.MayExist(number) && await volume.Changes.GetObjectSizeAsync(number).NoContext() is not null)
+        if (exclusiveLock.Objects.MayExist(number)
+            && await volume.Changes.GetObjectSizeAsync(number).WaitAsync(cancellationToken).NoContext() is not null)
         {
             MarkCopiedUp(number);
             return false;
@@ -168,11 +164,12 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         try
         {
             // The buffer is returned to its pool only after it has been sent. After an error, it may still be in use.
-            ObjectChunk chunk = await parent.ReadAsync(number << _shift, volume.Info.ObjectSize).NoContext();
+            ObjectChunk chunk =
+                await parent.ReadAsync(number << _shift, volume.Info.ObjectSize).ToTask().WaitAsync(cancellationToken).NoContext();
             try
             {
                 // An earlier attempt, or a full-object write, may be in flight. In that case this copy-up must have no effect.
-                await volume.ModifyObjectAsync(number, BuildCopyUp(chunk.Data), isHint).NoContext();
+                await volume.ModifyObjectAsync(number, BuildCopyUp(chunk.Data), isHint, cancellationToken).NoContext();
             }
             catch (ObjectExistsException)
             {

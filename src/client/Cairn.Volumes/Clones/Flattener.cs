@@ -1,80 +1,58 @@
 using Cairn.Client;
 using Cairn.Maps.Volumes;
+using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes.Clones;
 
 /// <summary>
-/// Flattens a cloned volume while it is in use. It copies up one object at a time and then pauses four times as long as the copy took, so
-/// the busier the cluster is, the more it yields to other clients.
+/// Flattens a cloned volume while this process owns its lock. It copies up one object at a time and then pauses four times as long as the
+/// copy took, so the busier the cluster is, the more it yields to other clients.
 /// </summary>
-internal sealed class Flattener(Volume volume, TimeProvider time)
+internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider time)
 {
     private const int PauseFactor = 4;
 
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
 
-    private readonly CancellationTokenSource _stopping = new();
-    private readonly TaskCompletionSource _stopped = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private int _hasStarted;
-
-    /// <summary>Starts flattening, unless it has already started. This process must own the volume's exclusive lock.</summary>
-    public void Start(CloneLayer clone)
+    /// <summary>Runs until the clone is flat, the volume is closed, or the period of ownership ends. The next owner continues.</summary>
+    public async Task RunAsync(ExclusiveLock exclusiveLock, CancellationToken closing)
     {
-        if (Volatile.Read(ref _hasStarted) == 0 && Interlocked.Exchange(ref _hasStarted, 1) == 0)
-        {
-            _ = RunAsync(clone);
-        }
-    }
-
-    /// <summary>Stops flattening and waits until it has stopped. Flattening resumes the next time the volume is opened.</summary>
-    public async Task StopAsync()
-    {
-        await _stopping.CancelNoContext();
-        if (Interlocked.Exchange(ref _hasStarted, 1) == 0)
-        {
-            _stopped.SetResult(); // It can no longer start, and a second call must not wait for it.
-        }
-
-        await _stopped.Task.NoContext();
-    }
-
-    private async Task RunAsync(CloneLayer clone)
-    {
-        await YieldNoContext();
+        using ExclusiveLock.WriteScope scope = exclusiveLock.BeginWrite();
+        using CancellationTokenSource stopping = CancellationTokenSource.CreateLinkedTokenSource(closing, exclusiveLock.WritesToken);
         try
         {
-            while (!await TryFlattenAsync(clone).NoContext() && !volume.Lost.IsCompleted)
+            for (TimeSpan delay = MinPause; ; delay = RetryDelay)
             {
-                await Task.Delay(RetryDelay, time, _stopping.Token).NoContext();
+                await Task.Delay(delay, time, stopping.Token).NoContext();
+                if (await TryFlattenAsync(stopping.Token).NoContext())
+                {
+                    return;
+                }
             }
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
         {
-            // The volume was closed.
-        }
-        finally
-        {
-            _stopped.SetResult();
+            // A copy-up that is still in flight does not change the content, and the OSDs reject it once the lock has a new owner.
         }
     }
 
     /// <returns>False if the cluster is currently unable to complete it.</returns>
-    private async Task<bool> TryFlattenAsync(CloneLayer clone)
+    private async Task<bool> TryFlattenAsync(CancellationToken stopping)
     {
         try
         {
-            await foreach (long number in clone.Parent.ListObjectsAsync(0, long.MaxValue, _stopping.Token).NoContext())
+            await foreach (long number in clone.Parent.ListObjectsAsync(0, long.MaxValue, stopping).NoContext())
             {
                 long start = time.GetTimestamp();
-                if (await clone.CopyUpAsync(number).NoContext())
+                if (await clone.CopyUpAsync(number, cancellationToken: stopping).NoContext())
                 {
                     TimeSpan pause = time.GetElapsedTime(start) * PauseFactor;
-                    await Task.Delay(pause > MinPause ? pause : MinPause, time, _stopping.Token).NoContext();
+                    await Task.Delay(pause > MinPause ? pause : MinPause, time, stopping).NoContext();
                 }
             }
 
-            await volume.FinishJobAsync(VolumeJobKind.Flatten, _stopping.Token).NoContext();
+            await volume.FinishJobAsync(VolumeJobKind.Flatten, stopping).NoContext();
             return true;
         }
         catch (CairnException)

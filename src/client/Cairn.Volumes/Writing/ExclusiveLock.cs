@@ -3,6 +3,7 @@ using Cairn.Client;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Volumes.Catalog;
+using Cairn.Volumes.Clones;
 
 namespace Cairn.Volumes.Writing;
 
@@ -31,6 +32,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     private volatile bool _isInterrupted;
     private TaskCompletionSource? _resumed;
     private int _writesInFlight;
+    private Task _flattening = Task.CompletedTask;
 
     /// <summary>The namespace in which the lock is being acquired, or was last.</summary>
     private volatile PoolContext _location = volume.Objects;
@@ -241,6 +243,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         _closing.Cancel();
         await _acquireGate.WaitAsync().NoContext(); // An acquisition may still succeed even if its caller is no longer waiting.
         _acquireGate.Release();
+        await _flattening.NoContext();
         _isOwner = false;
 
         // The monitors may have granted the lock although the acquisition failed. After a loss, another user in this process may own it.
@@ -327,7 +330,6 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         try
         {
             _writesSource.Cancel();
-            await (volume.CloneLayer?.StopFlatteningAsync() ?? Task.CompletedTask).NoContext();
             while (Interlocked.CompareExchange(ref _writesInFlight, 0, 0) > 0)
             {
                 await Task.Delay(DrainInterval, catalog.Time, _closing.Token).NoContext();
@@ -431,6 +433,9 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         Volatile.Write(ref _resumed, null);
         (_isInterrupted, _wasOwner, _isOwner) = (false, true, true);
         WasRefused = false;
+        _flattening = volume.CloneLayer is { } clone && !mode.HasFlag(VolumeMode.Job)
+            ? new Flattener(volume, clone, catalog.Time).RunAsync(this, _closing.Token)
+            : Task.CompletedTask;
         _ = WatchForTakeoverAsync();
     }
 
