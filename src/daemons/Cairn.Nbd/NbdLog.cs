@@ -67,4 +67,7 @@ internal static partial class NbdLog
         "clients that connect to {Address} will reject the certificate of {Entity}, which does not contain that address; issue one with "
         + "'cairn auth issue {Client} --host ADDRESS --keep-old'")]
     public static partial void CertificateLacksAddress(this ILogger logger, string address, string entity, string client);
+
+    [LoggerMessage(5021, LogLevel.Error, "I/O error on volume {Volume}: {Reason}; further errors on this connection are not logged")]
+    public static partial void RequestFailed(this ILogger logger, string volume, string reason);
 }

@@ -69,6 +69,21 @@ public sealed class TransmissionLoopTests
     }
 
     [Fact]
+    public async Task The_reason_for_an_IO_error_is_reported_once_per_connection()
+    {
+        await using VolumeTestContext world = new();
+        await using Volume volume = await world.CreateAsync(1 << 20);
+        RequestBudget.Share share = new RequestBudget(1 << 30).CreateShare();
+        ScriptedChannel channel = new([.. BuildWriteRequest(4096), .. BuildWriteRequest(4096)], isReset: false);
+        List<string> reasons = [];
+        TransmissionLoop loop = new(
+            new BufferedChannelReader(channel), new(channel, null, share.Release), new(volume), default, share, static () => true,
+            admit: static () => throw new InvalidDataException("corrupt"), onFirstIoError: reasons.Add);
+        await loop.RunAsync().WaitAsync(VolumeTestContext.Limit);
+        Assert.Equal(["corrupt"], reasons);
+    }
+
+    [Fact]
     public void A_hangup_is_reported_when_the_client_closes_its_end_but_not_when_the_server_stops_reading()
     {
         (Socket ours, Socket theirs) = SocketPair.Create();

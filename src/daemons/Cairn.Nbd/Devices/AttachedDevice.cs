@@ -190,7 +190,9 @@ internal sealed class AttachedDevice
         Func<Task>? admit = Handover is { } handover ? () => handover.AdmitAsync(linked.Token) : null;
 
         // Reads also fail once the lock is lost. Otherwise a file system would mix its cached state with the volume's new contents.
-        TransmissionLoop transmission = new(new BufferedChannelReader(channel), sender, Export, default, share, () => !IsLockLost, admit);
+        TransmissionLoop transmission = new(
+            new BufferedChannelReader(channel), sender, Export, default, share, () => !IsLockLost, admit,
+            onFirstIoError: reason => _context.Logger.RequestFailed($"{Export.Volume.Info}", reason));
         using (_context.Stopping.UnsafeRegister(static s => NbdConnection.ShutdownReceive((Socket)s!), socket))
         using (_stopping.Token.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))
         {

@@ -97,7 +97,8 @@ internal sealed class NbdConnection(
             share,
             () => exportManager.IsAuthorized(export.Volume, _caller),
             () => exportManager.WriterAdmissionPolicy.AdmitAsync(client),
-            OnLockLostAsync);
+            OnLockLostAsync,
+            reason => logger.RequestFailed($"{export.Volume.Info}", reason));
         // On shutdown, reading stops, but requests that were already received are completed.
         using (stopping.UnsafeRegister(static s => ShutdownReceive((Socket)s!), socket))
         {

@@ -7,7 +7,8 @@ namespace Cairn.Nbd.Serving;
 
 /// <summary>Executes a connection's requests on the volume and sends the replies.</summary>
 internal sealed class RequestExecutor(
-    ReplySender sender, Export export, NegotiatedOptions negotiatedOptions, Func<Task>? admit, Func<string, Task>? onLockLost)
+    ReplySender sender, Export export, NegotiatedOptions negotiatedOptions, Func<Task>? admit, Func<string, Task>? onLockLost,
+    Action<string>? onFirstIoError)
 {
     /// <summary>A client that needs more extents sends another query.</summary>
     public const int MaxExtents = 1024;
@@ -15,6 +16,7 @@ internal sealed class RequestExecutor(
     private readonly TaskCompletionSource _done = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _inFlight = 1; // The connection itself counts as one.
     private volatile bool _isAdmitted = admit is null;
+    private Action<string>? _onFirstIoError = onFirstIoError;
 
     /// <summary>Starts executing a request. Returns as soon as it has to wait.</summary>
     /// <param name="reserved">The request's share of the budget.</param>
@@ -101,6 +103,11 @@ internal sealed class RequestExecutor(
         {
             // The payload is left to the garbage collector, because it may still be in use.
             (NbdError error, string reason) = MapError(e);
+            if (error == NbdError.Io)
+            {
+                Interlocked.Exchange(ref _onFirstIoError, null)?.Invoke(reason);
+            }
+
             SendStatusReply(request, reserved, error, reason);
             if (e is VolumeLockException && onLockLost is not null)
             {

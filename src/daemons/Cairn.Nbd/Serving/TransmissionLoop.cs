@@ -10,6 +10,7 @@ namespace Cairn.Nbd.Serving;
 /// Awaited before the first write; it throws if the client is not allowed to write. If null, the client may write.
 /// </param>
 /// <param name="onLockLost">Called when a write was rejected because another process has taken over the volume.</param>
+/// <param name="onFirstIoError">Called with the reason when a request first fails with EIO, which clients report without one.</param>
 internal sealed class TransmissionLoop(
     BufferedChannelReader input,
     ReplySender sender,
@@ -18,9 +19,10 @@ internal sealed class TransmissionLoop(
     RequestBudget.Share budget,
     Func<bool> isAuthorized,
     Func<Task>? admit = null,
-    Func<string, Task>? onLockLost = null)
+    Func<string, Task>? onLockLost = null,
+    Action<string>? onFirstIoError = null)
 {
-    private readonly RequestExecutor _executor = new(sender, export, negotiatedOptions, admit, onLockLost);
+    private readonly RequestExecutor _executor = new(sender, export, negotiatedOptions, admit, onLockLost, onFirstIoError);
 
     /// <summary>The size of the largest block status reply, which has a list of extents for each context.</summary>
     private readonly long _maxStatusBytes =
