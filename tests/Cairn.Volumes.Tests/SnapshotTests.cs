@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Objects.Operations;
 
 namespace Cairn.Volumes.Tests;
 
@@ -117,6 +118,65 @@ public sealed class SnapshotTests
         byte[] expected = Bytes(7, ObjectSize * Objects);
         expected[5] = 8;
         Assert.Equal(expected, await ReadAllAsync(clone));
+    });
+
+    /// <summary>The writer knows only part of a huge parent, and only roughly one that was unavailable when it asked.</summary>
+    [Theory]
+    [InlineData(1L << 44, false)]
+    [InlineData(1L << 44, true)]
+    [InlineData(100 * ObjectSize, true)]
+    public void The_writer_of_a_flattened_clone_does_not_need_the_parent(long size, bool hasOutage) => Simulate(async world =>
+    {
+        await using (Volume parent = await world.CreateAsync(size))
+        {
+            await WriteAsync(parent, 0, 7);
+        }
+
+        await world.Pool.Clones.CreateAsync("v", (await world.Pool.Snapshots.CreateAsync("v", "s")).Label, "c");
+        await using Volume clone = await world.Pool.OpenAsync("c");
+        await clone.AcquireLockAsync();
+        if (hasOutage)
+        {
+            world.BlockOsds(world.Process);
+            _ = WriteAsync(clone, 1, 8);
+            await world.DelayAsync(4);
+            world.UnblockAll();
+        }
+
+        await world.UntilAsync(() => !clone.Info.IsClone);
+        await world.Pool.RemoveAsync("v", TimeSpan.Zero);
+        await world.DelayAsync(10);
+
+        await WriteAsync(clone, 70 * ObjectSize, 9);
+        await WriteAsync(clone, size / 2, 9);
+        await clone.WriteZeroesAsync(size - (40 * ObjectSize), 40 * ObjectSize);
+        await clone.WriteZeroesAsync(0, size);
+        Assert.DoesNotContain(await clone.MapChangesAsync(null, 0, size).ToArrayAsync(), static e => e.IsData);
+    });
+
+    /// <summary>Such a write may be about to access the parent.</summary>
+    [Fact]
+    public void A_flatten_completes_after_the_writes_in_flight() => Simulate(async world =>
+    {
+        await world.CreateCloneAsync(objects: 1);
+        await using Volume clone = await world.Pool.OpenAsync("c");
+        world.InterceptReplies((step, reply) =>
+        {
+            if (step is CreateOp)
+            {
+                world.BlockOsds(world.Process); // The copy-up is complete, but the write has not been sent.
+            }
+
+            return reply;
+        });
+        Task earlier = WriteAsync(clone, 1, 8);
+        await world.DelayAsync(30);
+        bool wasClone = clone.Info.IsClone;
+        world.UnblockAll();
+        await earlier;
+
+        Assert.True(wasClone);
+        await world.UntilAsync(() => !clone.Info.IsClone);
     });
 
     [Fact]

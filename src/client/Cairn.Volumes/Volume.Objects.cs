@@ -16,7 +16,7 @@ public sealed partial class Volume
     /// <summary>Reads a range within a single object.</summary>
     /// <returns>The data, which the caller must dispose.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    internal async ValueTask<ObjectChunk> ReadChunkAsync(long offset, int length)
+    internal async ValueTask<ObjectChunk> ReadChunkAsync(long offset, int length, CancellationToken cancellationToken = default)
     {
         long number = offset >> _shift;
         while (true)
@@ -33,9 +33,9 @@ public sealed partial class Volume
                 {
                     if (!isAbsent)
                     {
-                        return new ObjectChunk(
-                            await view.Objects.ReadBufferAsync(ObjectNames.Get(number), GetOffsetInObject(offset), length).NoContext(),
-                            length);
+                        ReadBuffer stored = await view.Objects
+                            .ReadBufferAsync(ObjectNames.Get(number), GetOffsetInObject(offset), length, cancellationToken).NoContext();
+                        return new ObjectChunk(stored, length);
                     }
                 }
                 catch (ObjectNotFoundException)
@@ -43,7 +43,9 @@ public sealed partial class Volume
                     // The range has never been written, or has been discarded.
                 }
 
-                return view.Parent is { } parent ? await parent.ReadAsync(offset, length).NoContext() : new ObjectChunk(null, length);
+                return view.Parent is { } parent
+                    ? await parent.ReadAsync(offset, length, cancellationToken).NoContext()
+                    : new ObjectChunk(null, length);
             }
             catch (CairnException error) when (Views.IsRecoverable(view, error))
             {
@@ -96,7 +98,7 @@ public sealed partial class Volume
     internal async ValueTask WriteCoreAsync(long offset, ReadOnlyMemory<byte> data)
     {
         long started = GetTimestamp();
-        WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, data.Length);
+        WriteSequencer.Ticket ticket = Sequencer.Enter(offset, data.Length);
         try
         {
             await ticket.Ready.NoContext();
@@ -122,7 +124,7 @@ public sealed partial class Volume
         finally
         {
             RecordLoad(isWrite: true, data.Length, started);
-            _writeSequencer.Exit(ticket);
+            Sequencer.Exit(ticket);
         }
     }
 
@@ -149,7 +151,7 @@ public sealed partial class Volume
         (long end, long started) = (offset + length, GetTimestamp());
         long objectEnd = CountObjects(end) << _shift;
         bool reachesEnd = end >= Size && !IsShared;
-        WriteSequencer.Ticket ticket = _writeSequencer.Enter(offset, (reachesEnd ? objectEnd : end) - offset);
+        WriteSequencer.Ticket ticket = Sequencer.Enter(offset, (reachesEnd ? objectEnd : end) - offset);
         try
         {
             await ticket.Ready.NoContext();
@@ -174,7 +176,7 @@ public sealed partial class Volume
         finally
         {
             RecordLoad(isWrite: true, bytes: 0, started);
-            _writeSequencer.Exit(ticket);
+            Sequencer.Exit(ticket);
         }
     }
 

@@ -21,7 +21,6 @@ public sealed partial class Volume : IAsyncDisposable
     private readonly ExclusiveLock _exclusiveLock;
     private readonly RetryPolicy _retryPolicy;
     private readonly VolumeThrottle _volumeThrottle;
-    private readonly WriteSequencer _writeSequencer = new();
     private readonly int _shift;
     private VolumeInfo _info;
     private int _isClosed;
@@ -57,6 +56,8 @@ public sealed partial class Volume : IAsyncDisposable
     public Task Lost => _exclusiveLock.Lost;
 
     internal ExclusiveLock ExclusiveLock => _exclusiveLock;
+
+    internal WriteSequencer Sequencer { get; } = new();
 
     internal ExtentMapper Extents { get; }
 
@@ -164,7 +165,7 @@ public sealed partial class Volume : IAsyncDisposable
         }
 
         _retryPolicy.Cancel();
-        await _writeSequencer.WhenIdleAsync().NoContext();
+        await Sequencer.WhenIdleAsync().NoContext();
         if (Handle is { } handle)
         {
             // After a takeover or a refusal, a client that reconnects cannot write, so it is not worth waiting for.

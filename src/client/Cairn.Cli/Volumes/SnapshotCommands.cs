@@ -100,7 +100,7 @@ internal static class SnapshotCommands
 
     private static Command Clone => Define(
         "clone",
-        "Clone a snapshot into a new volume. The clone can be used immediately, and is flattened in the background while it is in use.",
+        "Clone a snapshot into a new volume. The clone can be used immediately, and is flattened in the background once it is written.",
         PathOf("snapshot", "Source snapshot, as POOL/NAME@SNAPSHOT.", hasSnapshot: true), PathOf("new", "Volume to create, as POOL/NAME."),
         (cli, source, to) => ChangeAsync(
             cli, source, async pool =>
@@ -109,8 +109,8 @@ internal static class SnapshotCommands
 
     private static Command Flatten => Define(
         "flatten",
-        "Flatten a cloned volume by copying the remaining data from its parent. This is needed only for idle clones; "
-        + "clones that are in use are flattened automatically.",
+        "Flatten a cloned volume by copying the remaining data from its parent. This is needed only for clones without a writer; "
+        + "a client that holds the lock flattens the clone automatically.",
         PathOf("volume", "Cloned volume, as POOL/NAME."),
         async (cli, path) =>
         {

@@ -32,8 +32,12 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// primary cannot know that while the object is missing on it. Treating such an object as the clone's own would mask the parent's data.
     /// </summary>
     private readonly ObjectBitmap _owned = new();
+    private volatile bool _isFlat;
 
     public ParentLayer Parent => parent;
+
+    /// <summary>Records that every object of the parent has been copied up. Later writes do not access the parent.</summary>
+    public void MarkFlat() => _isFlat = true;
 
     /// <summary>Copies up the parent's data for an object, unless the clone already has the object.</summary>
     /// <param name="isHint">See <see cref="Volume.ModifyObjectAsync"/>.</param>
@@ -43,7 +47,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     {
         bool didCopy = false;
         await exclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
-        while (!IsCopiedUp(number) && await parent.HasObjectAsync(number).NoContext())
+        while (!IsCopiedUp(number) && await IsInheritedAsync(number).NoContext())
         {
             TaskCompletionSource completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
             Task first = _pendingCopyUps.GetOrAdd(number, completion.Task);
@@ -87,7 +91,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// <param name="to">The end of the range, exclusive.</param>
     public async IAsyncEnumerable<long> ListOwnOrInheritedObjectsAsync(long next, long to)
     {
-        await foreach (long inherited in parent.ListObjectsAsync(next, to).NoContext())
+        await foreach (long inherited in (_isFlat ? AsyncEnumerable.Empty<long>() : parent.ListObjectsAsync(next, to)).NoContext())
         {
             await foreach (long own in exclusiveLock.ListExistingObjectsAsync(next, inherited).NoContext())
             {
@@ -113,7 +117,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// <returns>False if the parent has no data there. The caller then clears the object as in any other volume.</returns>
     public async ValueTask<bool> TryZeroInheritedRangeAsync(long number, long from, long to, bool isHint)
     {
-        if (!await parent.HasObjectAsync(number).NoContext())
+        if (!await IsInheritedAsync(number).NoContext())
         {
             return false;
         }
@@ -136,6 +140,10 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
 
         return true;
     }
+
+    /// <summary>Whether the parent may have data for an object, which must therefore be copied up, and masked instead of removed.</summary>
+    private ValueTask<bool> IsInheritedAsync(long number) =>
+        _isFlat ? new(IsCopiedUp(number) && parent.IsKnownToHaveObject(number)) : parent.HasObjectAsync(number);
 
     private bool IsCopiedUp(long number) => _owned.IsLoaded(number) && _owned.MayExist(number);
 
@@ -164,8 +172,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         try
         {
             // The buffer is returned to its pool only after it has been sent. After an error, it may still be in use.
-            ObjectChunk chunk =
-                await parent.ReadAsync(number << _shift, volume.Info.ObjectSize).ToTask().WaitAsync(cancellationToken).NoContext();
+            ObjectChunk chunk = await parent.ReadAsync(number << _shift, volume.Info.ObjectSize, cancellationToken).NoContext();
             try
             {
                 // An earlier attempt, or a full-object write, may be in flight. In that case this copy-up must have no effect.

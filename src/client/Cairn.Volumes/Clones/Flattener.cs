@@ -52,6 +52,9 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
                 }
             }
 
+            // The parent may be removed as soon as the monitors know, so no write may still be using it by then.
+            clone.MarkFlat();
+            await volume.Sequencer.WhenEarlierCompleteAsync().WaitAsync(stopping).NoContext();
             await volume.FinishJobAsync(VolumeJobKind.Flatten, stopping).NoContext();
             return true;
         }

@@ -35,13 +35,16 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         : _objects.IsLoaded(number) ? ValueTask.FromResult(_objects.MayExist(number))
         : new ValueTask<bool>(QueryObjectAsync(number));
 
+    /// <summary>Whether an earlier query has reported that the parent has data for this object.</summary>
+    public bool IsKnownToHaveObject(long number) => number < Objects && _objects.IsLoaded(number) && _objects.MayExist(number);
+
     /// <summary>Reads a range within a single object.</summary>
     /// <returns>The data, which the caller must dispose.</returns>
-    public async ValueTask<ObjectChunk> ReadAsync(long offset, int length)
+    public async ValueTask<ObjectChunk> ReadAsync(long offset, int length, CancellationToken cancellationToken)
     {
         int inOverlap = (int)Math.Clamp(Size - offset, 0, length);
         return inOverlap > 0 && await HasObjectAsync(offset >> _shift).NoContext()
-            ? new ObjectChunk((await parent.ReadChunkAsync(offset, inOverlap).NoContext()).Stored, length)
+            ? new ObjectChunk((await parent.ReadChunkAsync(offset, inOverlap, cancellationToken).NoContext()).Stored, length)
             : new ObjectChunk(null, length);
     }
 

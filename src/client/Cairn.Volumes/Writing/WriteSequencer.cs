@@ -15,21 +15,14 @@ internal sealed class WriteSequencer
 
     /// <summary>Queues a write after all earlier writes.</summary>
     /// <returns>A ticket. Await its <see cref="Ticket.Ready"/>, perform the write, and then pass it to <see cref="Exit"/>.</returns>
-    public Ticket Enter(long offset, long length)
+    public Ticket Enter(long offset, long length) => Enter(new Ticket(offset, offset + length));
+
+    /// <summary>Completes when the writes that are in flight now have completed. It does not delay later writes.</summary>
+    public async Task WhenEarlierCompleteAsync()
     {
-        Ticket ticket = new(offset, offset + length);
-        lock (_lock)
-        {
-            for (LinkedListNode<Ticket>? earlier = _tickets.First; earlier is not null; earlier = earlier.Next)
-            {
-                ticket.Blockers += earlier.Value.Overlaps(ticket) ? 1 : 0;
-            }
-
-            _waiting += ticket.Blockers > 0 ? 1 : 0;
-            _tickets.AddLast(ticket.Node);
-        }
-
-        return ticket;
+        Ticket ticket = Enter(new Ticket(0, long.MaxValue) { IsPassive = true });
+        await ticket.Ready.NoContext();
+        Exit(ticket);
     }
 
     public void Exit(Ticket ticket)
@@ -42,7 +35,7 @@ internal sealed class WriteSequencer
             _tickets.Remove(ticket.Node);
             for (; later is not null; later = later.Next)
             {
-                if (later.Value.Overlaps(ticket) && --later.Value.Blockers == 0)
+                if (ticket.Blocks(later.Value) && --later.Value.Blockers == 0)
                 {
                     _waiting--;
                     (next ??= []).Add(later.Value);
@@ -68,6 +61,22 @@ internal sealed class WriteSequencer
                 ? Task.CompletedTask
                 : (_idle ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
         }
+    }
+
+    private Ticket Enter(Ticket ticket)
+    {
+        lock (_lock)
+        {
+            for (LinkedListNode<Ticket>? earlier = _tickets.First; earlier is not null; earlier = earlier.Next)
+            {
+                ticket.Blockers += earlier.Value.Blocks(ticket) ? 1 : 0;
+            }
+
+            _waiting += ticket.Blockers > 0 ? 1 : 0;
+            _tickets.AddLast(ticket.Node);
+        }
+
+        return ticket;
     }
 
     /// <summary>A write's position in the order.</summary>
@@ -102,7 +111,10 @@ internal sealed class WriteSequencer
         /// <summary>Completes when the write may start.</summary>
         public ValueTask Ready => _mustWait ? new ValueTask(this, _source.Version) : ValueTask.CompletedTask;
 
-        public bool Overlaps(Ticket other) => _start < other._end && other._start < _end;
+        /// <summary>Whether it only waits for earlier writes, and writes nothing itself.</summary>
+        public bool IsPassive { get; init; }
+
+        public bool Blocks(Ticket later) => !IsPassive && _start < later._end && later._start < _end;
 
         public void Start() => _source.SetResult(true);
 
