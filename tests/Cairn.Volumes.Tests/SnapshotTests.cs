@@ -154,6 +154,23 @@ public sealed class SnapshotTests
         Assert.DoesNotContain(await clone.MapChangesAsync(null, 0, size).ToArrayAsync(), static e => e.IsData);
     });
 
+    /// <summary>While the parent is unavailable, all of its objects are assumed to exist.</summary>
+    [Fact]
+    public void A_short_outage_does_not_make_a_flatten_copy_every_hole() => Simulate(async world =>
+    {
+        await world.CreateFilledAsync(7, 1);
+        await world.Pool.ResizeAsync("v", 20_000L * ObjectSize);
+        await world.Pool.Clones.CreateAsync("v", (await world.Pool.Snapshots.CreateAsync("v", "s")).Label, "c");
+        await using Volume clone = await world.Pool.OpenAsync("c");
+        await clone.AcquireLockAsync();
+        world.BlockOsds(world.Process);
+        await world.DelayAsync(4);
+        world.UnblockAll();
+
+        await world.UntilAsync(() => !clone.Info.IsClone);
+        Assert.InRange(await world.CountObjectsAsync(clone.Info), 1, 1000);
+    });
+
     /// <summary>Such a write may be about to access the parent.</summary>
     [Fact]
     public void A_flatten_completes_after_the_writes_in_flight() => Simulate(async world =>

@@ -42,6 +42,7 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
     {
         try
         {
+            long begun = time.GetTimestamp();
             await foreach (long number in clone.Parent.ListObjectsAsync(0, long.MaxValue, stopping).NoContext())
             {
                 long start = time.GetTimestamp();
@@ -49,6 +50,10 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
                 {
                     TimeSpan pause = time.GetElapsedTime(start) * PauseFactor;
                     await Task.Delay(pause > MinPause ? pause : MinPause, time, stopping).NoContext();
+                    if (clone.Parent.IsInexact(number) && time.GetElapsedTime(begun) > RetryDelay)
+                    {
+                        return false; // The next pass repeats the query, instead of creating an empty object for every hole.
+                    }
                 }
             }
 

@@ -38,6 +38,9 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     /// <summary>Whether an earlier query has reported that the parent has data for this object.</summary>
     public bool IsKnownToHaveObject(long number) => number < Objects && _objects.IsLoaded(number) && _objects.MayExist(number);
 
+    /// <summary>Whether the parent may only be assumed to have data for this object, because a query timed out.</summary>
+    public bool IsInexact(long number) => _inexactChunks.ContainsKey(ObjectBitmap.GetChunkIndex(number));
+
     /// <summary>Reads a range within a single object.</summary>
     /// <returns>The data, which the caller must dispose.</returns>
     public async ValueTask<ObjectChunk> ReadAsync(long offset, int length, CancellationToken cancellationToken)
