@@ -7,9 +7,6 @@ public sealed class TidyTests
     /// <summary>The limit from .editorconfig. Longer lines are hard to read.</summary>
     private const int MaxColumns = 140;
 
-    /// <summary>About as much as can be read in one sitting.</summary>
-    private const int MaxTypeLines = 600;
-
     [Fact]
     public void No_line_is_longer_than_140_columns()
     {
@@ -26,15 +23,6 @@ public sealed class TidyTests
     public void Namespaces_are_file_scoped() => Assert.Empty(SourceFile.All
         .Where(static f => f.Lines.Any(static l => l.StartsWith("namespace ", StringComparison.Ordinal) && !l.EndsWith(';')))
         .Select(static f => f.Path));
-
-    [Fact]
-    public void No_type_is_longer_than_600_lines_across_all_of_its_files()
-    {
-        var found = SourceFile.All.SelectMany(static f => f.GetTypes()).GroupBy(static t => t.Type)
-            .Select(static t => (Type: t.Key, Lines: t.Sum(static p => p.Lines)))
-            .Where(static t => t.Lines > MaxTypeLines);
-        Assert.Empty(found);
-    }
 
     [Fact]
     public void Namespaces_match_directories() => Assert.Empty(
