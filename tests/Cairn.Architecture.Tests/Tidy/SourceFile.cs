@@ -28,23 +28,6 @@ internal sealed partial record SourceFile(string Path, string[] Lines)
     public string? Namespace =>
         Lines.Select(static l => NamespacePattern().Match(l)).FirstOrDefault(static m => m.Success)?.Groups[1].Value;
 
-    /// <summary>Returns the top-level types, each with its number of lines in this file.</summary>
-    public IEnumerable<(string Type, int Lines)> GetTypes()
-    {
-        for (int i = 0; i < Lines.Length; i++)
-        {
-            if (TypePattern().Match(Lines[i]) is { Success: true } type)
-            {
-                int end = Lines[i].EndsWith(';') ? i
-                    : Array.FindIndex(Lines, i, static l => l is "}" or ");" || l.EndsWith(") { }", StringComparison.Ordinal));
-                yield return ($"{Namespace}.{type.Groups[1].Value}", Math.Max(end, i) - i + 1);
-            }
-        }
-    }
-
     [GeneratedRegex(@"^namespace ([\w.]+);")]
     private static partial Regex NamespacePattern();
-
-    [GeneratedRegex(@"^(?:[a-z]+ )*(?:class|struct|interface|enum|record(?: struct| class)?) (\w+)")]
-    private static partial Regex TypePattern();
 }
