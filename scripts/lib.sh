@@ -108,9 +108,19 @@ need_dotnet() {
     need node nodejs npm npm # The build bundles the console's front end.
 }
 
-# msbuild PROJECT [ARGUMENT]...: restores and builds the Release configuration.
-msbuild() {
-    # The compilers run too briefly to gain from profile-guided optimization, or from a background garbage collector.
-    DOTNET_TieredPGO=0 DOTNET_gcConcurrent=0 DOTNET_GCgen0size=4000000 \
-        dotnet msbuild -restore -p:Configuration=Release -m -v:quiet -nologo -tl:off "$@"
+# Compilers and tests run so briefly that much of their CPU time goes to the JIT compiler. These settings do not affect native executables.
+tune_dotnet_for_short_runs() {
+    export DOTNET_TieredPGO=0
+    # A method is recompiled with full optimization after 4,096 calls instead of 30. The value is hexadecimal.
+    export DOTNET_TC_CallCountThreshold=1000
+    # Otherwise the runtime maps and unmaps memory for every method that it compiles.
+    export DOTNET_EnableWriteXorExecute=0
 }
+
+# msbuild PROJECT [ARGUMENT]...: restores and builds the Release configuration.
+msbuild() (
+    tune_dotnet_for_short_runs
+    # The compilers keep most of what they allocate, so a few large collections are cheapest: one for every 256 MiB.
+    export DOTNET_gcConcurrent=0 DOTNET_GCDynamicAdaptationMode=0 DOTNET_GCgen0size=10000000
+    dotnet msbuild -restore -p:Configuration=Release -m -v:quiet -nologo -tl:off "$@"
+)

@@ -1,11 +1,14 @@
-"""Runs built test projects side by side and reports their results: run.py ELAPSED_SECONDS PROJECT... -- [TEST_ARGUMENT]..."""
-import contextlib
+"""Builds and runs test projects, and reports their results and their cost. scripts/test calls this after it has installed the tools.
+
+The longest chain of steps is to compile the product, to compile it to a native executable, and to run the tests that need that executable.
+That chain has priority. The test projects are compiled and the in-process tests run beside it, on the CPU time that it leaves.
+"""
+import argparse
 import os
 import signal
 import subprocess
 import sys
 import time
-import uuid
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -14,70 +17,136 @@ from xml.etree import ElementTree
 ROOT = Path(__file__).resolve().parents[2]
 LOGS = ROOT / "artifacts/test-logs"
 ALLOWED_SKIPS = ROOT / "tests/allowed-skips.txt"
+CPU_BUDGETS = ROOT / "tests/cpu-budgets.txt"
 
-# These run the native executable, which is compiled while the other projects run.
+# These projects run the native executable.
 PROCESS_TESTS = ["Cairn.Cluster.Tests", "Cairn.Monitor.Tests"]
-# The slowest in-process projects start first, so that none of them is left running alone at the end.
-SLOW_TESTS = ["Cairn.Store.Tests", "Cairn.Simulation.Tests"]
-# Only a limit against hangs.
+NATIVE_BUILD = "native executable"
+LOW_PRIORITY = ["nice", "-n", "10"]
+# The filters that select tests by their [Soak] attribute.
+REGULAR_TESTS = ["--filter-not-trait", "Suite=Soak"]
+SOAK_TESTS = ["--filter-trait", "Suite=Soak"]
+TOTAL_SECONDS_MAX = 15 * 60
+# This is only a limit against hangs.
 HANG_SECONDS = 1800
 NO_TESTS_RAN = 8  # An exit code of Microsoft.Testing.Platform.
-# Every process of this run inherits the variable, including the daemons that test clusters start in sessions of their own.
-RUN_VARIABLE, RUN_ID = "TEST_RUN_ID", str(uuid.uuid4())
 
 
 @dataclass
 class Result:
+    name: str
+    log: Path
+    exit_code: int
+    seconds: float
+    cpu_seconds: float
     tests: list = field(default_factory=list)  # The <test> elements of xunit's report.
-    problems: list = field(default_factory=list)
+
+
+def read_table(path):
+    """Reads lines of the form 'KEY | VALUE'."""
+    table = {}
+    for line in path.read_text().splitlines():
+        if line and not line.startswith("#"):
+            key, value = line.split("|", 1)
+            table[key.strip()] = value.strip()
+    return table
+
+
+def get_budget(name):
+    budgets = read_table(CPU_BUDGETS)
+    if name not in budgets:
+        sys.exit(f"{name} has no budget: add it to {CPU_BUDGETS.relative_to(ROOT)}")
+    return int(budgets[name])
 
 
 def count(tests):
     return [sum(test.get("result") == result for test in tests) for result in ("Pass", "Fail", "Skip")]
 
 
-def execute(command, directory, log):
-    """Returns the exit code, and the elapsed and CPU time as text. Daemons in sessions of their own are not in the CPU time."""
+def execute(name, command, directory):
+    log = LOGS / f"{name.replace(' ', '-')}.log"
+    supervisor = [sys.executable, Path(__file__).with_name("supervise.py"), str(HANG_SECONDS)]
     started = time.monotonic()
     with log.open("w") as output:
-        process = subprocess.Popen(["timeout", "-k", "10", str(HANG_SECONDS), *command], cwd=directory, stdin=subprocess.DEVNULL,
-                                   stdout=output, stderr=subprocess.STDOUT, env={**os.environ, RUN_VARIABLE: RUN_ID})
+        process = subprocess.Popen(supervisor + command, cwd=directory, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
     _, status, usage = os.wait4(process.pid, 0)
     process.returncode = os.waitstatus_to_exitcode(status)
-    return process.returncode, f"{time.monotonic() - started:5.0f} s ({usage.ru_utime + usage.ru_stime:.0f} s of CPU)"
+    return Result(name, log, process.returncode, time.monotonic() - started, usage.ru_utime + usage.ru_stime)
 
 
-def excerpt(log):
-    return "".join(f"\n    {line}" for line in log.read_text(errors="replace").splitlines()[-150:])
+def print_result(result):
+    counts = ""
+    if result.tests:
+        counts = "{:5} passed {:4} failed {:4} skipped".format(*count(result.tests))
+    cost = f"{result.seconds:5.0f} s  {result.cpu_seconds:4.0f} s of CPU (budget: {get_budget(result.name)})"
+    lines = [f"{result.name:<28}{counts:<38}{cost}"]
+    if result.exit_code != 0:
+        lines += result.log.read_text(errors="replace").splitlines()[-150:]
+    print("\n    ".join(lines), flush=True)
 
 
-def run_project(project, arguments):
-    name = project.name
-    log, report = LOGS / f"{name}.log", LOGS / f"{name}.xml"
-    report.unlink(missing_ok=True)
-    status, times = execute(
-        [project / "bin/Release/net10.0" / name, "--progress", "off", "--ansi", "off", "--long-running", "120", "--xunit-diagnostics", "on",
-         "--results-directory", LOGS, "--report-xunit-xml", "--report-xunit-xml-filename", report.name, *arguments], project, log)
-    result = Result(list(ElementTree.parse(report).iter("test")) if report.exists() else [])
-    passed, failed, skipped = count(result.tests)
-    # A filter may match nothing in some of the projects.
-    succeeded = status == 0 or (status == NO_TESTS_RAN and arguments)
-    if not succeeded and not failed:
-        result.problems.append(f"{name} exited with code {status}: see {log}")
-    print(f"{name:<34} {passed:5} passed {failed:4} failed {skipped:4} skipped {times}{'' if succeeded else excerpt(log)}", flush=True)
+def compile_project(label, path):
+    """Ends the run if the build fails. The supervisors of any running steps then end their processes."""
+    started = time.monotonic()
+    if subprocess.call([*LOW_PRIORITY, Path(__file__).with_name("compile"), path]) != 0:
+        print(f"FAILED: {label}", flush=True)
+        os._exit(1)
+    print(f"{label:<66}{time.monotonic() - started:5.0f} s", flush=True)
+
+
+def build_native(compiled_at):
+    result = execute(NATIVE_BUILD, [ROOT / "scripts/build", "--compiled-at", str(compiled_at)], ROOT)
+    print_result(result)
     return result
 
 
-def build_native():
-    log = LOGS / "build.log"
-    status, times = execute([ROOT / "scripts/build"], ROOT, log)
-    print(f"{'native executable':<73}{times}{excerpt(log) if status else ''}", flush=True)
-    return status == 0
+def run_project(name, filters):
+    directory = ROOT / "tests" / name
+    report = LOGS / f"{name}.xml"
+    report.unlink(missing_ok=True)
+    command = [directory / "bin/Release/net10.0" / name, "--progress", "off", "--ansi", "off", "--long-running", "120",
+               "--xunit-diagnostics", "on", "--results-directory", LOGS, "--report-xunit-xml", "--report-xunit-xml-filename", report.name]
+    if name not in PROCESS_TESTS:
+        command = LOW_PRIORITY + command
+    if filters != REGULAR_TESTS:
+        # A selection may match nothing in some of the projects.
+        command += ["--ignore-exit-code", str(NO_TESTS_RAN)]
+
+    result = execute(name, command + filters, directory)
+    if report.exists():
+        result.tests = list(ElementTree.parse(report).iter("test"))
+    print_result(result)
+    return result
+
+
+def build_and_run(selected, filters):
+    # The most expensive projects start first, so that none of them is left running alone at the end.
+    names = sorted(selected or [path.name for path in ROOT.glob("tests/*.Tests")], key=get_budget, reverse=True)
+    process_tests = [name for name in names if name in PROCESS_TESTS]
+    results = []
+    with ThreadPoolExecutor(1) as native_pool, ThreadPoolExecutor(len(os.sched_getaffinity(0))) as test_pool:
+        native_build = None
+        if process_tests:
+            compiled_at = time.time()
+            compile_project("compile the product", ROOT / "src/app/Cairn.App")
+            native_build = native_pool.submit(build_native, compiled_at)
+
+        for name in selected:
+            compile_project(f"compile {name}", ROOT / "tests" / name)
+        if not selected:
+            compile_project("compile the tests", ROOT / "Cluster.sln")
+
+        in_process = [test_pool.submit(run_project, name, filters) for name in names if name not in PROCESS_TESTS]
+        if native_build:
+            results.append(native_build.result())
+            if native_build.result().exit_code == 0:
+                results += [run_project(name, filters) for name in process_tests]
+        results += [future.result() for future in in_process]
+    return results
 
 
 def check_skips(tests):
-    lines = [line for line in ALLOWED_SKIPS.read_text().splitlines() if line and not line.startswith("#")]
-    allowed = {line.split("|")[0].strip() for line in lines}
+    allowed = read_table(ALLOWED_SKIPS)
     for test in tests:
         if test.get("result") == "Skip":
             reason = test.findtext("reason", "").strip()
@@ -93,53 +162,66 @@ def describe_failure(test):
     return test.get("name") + "".join(f"\n    {line[:400]}" for line in lines)
 
 
-def kill_descendants():
-    """A test project that is killed cannot stop its clusters."""
-    for environment in Path("/proc").glob("[0-9]*/environ"):
-        with contextlib.suppress(OSError):
-            if RUN_ID.encode() in environment.read_bytes():
-                os.kill(int(environment.parent.name), signal.SIGKILL)
+def warn_about_cost(results, total_seconds):
+    """Times depend on the machine, so exceeding them does not fail the run."""
+    warnings = []
+    for result in results:
+        budget = get_budget(result.name)
+        if result.cpu_seconds > budget:
+            warnings.append(f"{result.name} used {result.cpu_seconds:.0f} s of CPU, but its budget is {budget} s")
+    if total_seconds > TOTAL_SECONDS_MAX:
+        warnings.append(f"the run took {total_seconds} s, but the limit is {TOTAL_SECONDS_MAX} s")
+    if not warnings:
+        return
+
+    print("!" * 100)
+    for warning in warnings:
+        print(f"!!! OVER BUDGET: {warning}")
+    print("!!! See 'Keep the tests fast' in docs/contributing.md.")
+    print("!" * 100)
 
 
-def stop(number, _):
-    kill_descendants()
-    os._exit(128 + number)
+def parse_arguments():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--setup-seconds", type=int, required=True)
+    parser.add_argument("--soak", action="store_true")
+    parser.add_argument("--project", action="append", default=[])
+    parser.add_argument("test_arguments", nargs="*")
+    return parser.parse_args()
 
 
 def main():
-    started = time.monotonic() - int(sys.argv[1])
-    separator = sys.argv.index("--")
-    projects, arguments = [Path(p) for p in sys.argv[2:separator]], sys.argv[separator + 1:]
-    projects.sort(key=lambda p: p.name not in SLOW_TESTS)
+    options = parse_arguments()
+    started = time.monotonic() - options.setup_seconds
     LOGS.mkdir(parents=True, exist_ok=True)
-    signal.signal(signal.SIGINT, stop)
-    signal.signal(signal.SIGTERM, stop)
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    print(f"{'install the tools':<66}{options.setup_seconds:5} s", flush=True)
 
-    # Process tests mostly wait for timers and disks, so in-process tests fill the CPUs beside them.
-    with ThreadPoolExecutor(max(1, len(os.sched_getaffinity(0)) // 2)) as pool:
-        in_process = {p: pool.submit(run_project, p, arguments) for p in projects if p.name not in PROCESS_TESTS}
-        external = [p for p in projects if p.name in PROCESS_TESTS]
-        if not external or build_native():
-            results = [run_project(p, arguments) for p in external]
-        else:
-            results = [Result(problems=["the native executable could not be built"])]
-        # Once the process tests have ended, their share of the CPUs goes to the projects that have not started.
-        results += [run_project(p, arguments) for p, future in reversed(in_process.items()) if external and future.cancel()]
-        results += [future.result() for future in in_process.values() if not future.cancelled()]
-    kill_descendants()
+    if options.soak:
+        filters = SOAK_TESTS + options.test_arguments
+    else:
+        filters = options.test_arguments or REGULAR_TESTS
+    results = build_and_run(options.project, filters)
 
     tests = [test for result in results for test in result.tests]
     print("\nThe slowest tests:")
     for test in sorted(tests, key=lambda t: -float(t.get("time")))[:20]:
         print(f"{float(test.get('time')):6.1f} s  {test.get('name')[:160]}")
     print()
-    problems = [problem for result in results for problem in result.problems] + list(check_skips(tests))
-    for problem in [describe_failure(test) for test in tests if test.get("result") == "Fail"] + problems:
+
+    problems = list(check_skips(tests))
+    problems += [describe_failure(test) for test in tests if test.get("result") == "Fail"]
+    problems += [f"{result.name} exited with code {result.exit_code}: see {result.log}" for result in results if result.exit_code != 0]
+    for problem in problems:
         print(f"FAILED: {problem}")
+
+    total_seconds = round(time.monotonic() - started)
+    if filters == REGULAR_TESTS:
+        warn_about_cost(results, total_seconds)
     passed, failed, skipped = count(tests)
-    print("total time: {} min {} s".format(*divmod(round(time.monotonic() - started), 60)))
+    print("total time: {} min {} s".format(*divmod(total_seconds, 60)))
     print(f"{passed} passed, {failed} failed, {skipped} skipped")
-    return 0 if passed and not failed and not problems else 1
+    return 0 if passed and not problems else 1
 
 
 sys.exit(main())
