@@ -4,6 +4,7 @@ using Cairn;
 using Cairn.App;
 using Cairn.BackupService;
 using Cairn.Cli.Shell;
+using Cairn.Common;
 using Cairn.Csi;
 using Cairn.Hosting;
 using Cairn.Hosting.Certificates;
@@ -15,6 +16,7 @@ using Cairn.S3.Hosting;
 using Cairn.Web.Hosting;
 
 EscapingTextWriter.Install();
+BufferRelease.IsPoisoning = Environment.GetEnvironmentVariable(BufferRelease.PoisonVariable) == "1";
 if (args is ["--version"])
 {
     Console.WriteLine(ReleaseVersion.WithRuntime);

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Text;
+using Cairn.Common;
 
 namespace Cairn.Maps;
 
@@ -32,7 +33,7 @@ public static class ObjectHash
         uint hash = Rjenkins(bytes[..length]);
         if (rented is not null)
         {
-            ArrayPool<byte>.Shared.Return(rented);
+            BufferRelease.ReturnToSharedPool(rented);
         }
 
         return hash;

@@ -38,6 +38,18 @@ public sealed class TidyTests
             .GroupBy(static f => f.Name).Where(static f => f.Count() > 1)
             .Select(static f => string.Join(", ", f.Select(static s => s.Path))));
 
+    /// <summary>An array that bypassed it would not be overwritten in tests.</summary>
+    [Fact]
+    public void Arrays_return_to_the_shared_pool_only_through_BufferRelease()
+    {
+        IEnumerable<string> files = SourceFile.All
+            .Where(static f => f.Path.StartsWith("src/", StringComparison.Ordinal))
+            .Where(static f => f.Lines.Any(static l => l.Contains("ArrayPool<byte>.Shared.Return", StringComparison.Ordinal)))
+            .Select(static f => f.Name);
+
+        Assert.Equal("BufferRelease.cs", Assert.Single(files));
+    }
+
     /// <summary>An exception that is no longer needed must be removed, so that it cannot be reused.</summary>
     [Fact]
     public void Every_listed_exception_still_applies() =>

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Messaging.DataPlane;
 
 namespace Cairn.Messaging.Tests.DataPlane;
@@ -5,6 +6,18 @@ namespace Cairn.Messaging.Tests.DataPlane;
 public sealed class BufferPoolTests
 {
     private const int MiB = 1 << 20;
+
+    [Fact]
+    public void A_returned_array_is_overwritten_in_tests()
+    {
+        var pool = new BufferPool();
+        (byte[] array, _) = pool.RentArray(MiB);
+        Array.Clear(array);
+
+        pool.Return(array);
+
+        Assert.Equal(-1, array.AsSpan().IndexOfAnyExcept(BufferRelease.PoisonByte));
+    }
 
     [Fact]
     public void A_returned_array_is_reused()

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
+using Cairn.Common;
 
 namespace Cairn.Buckets.Data;
 
@@ -50,7 +51,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(small);
+            BufferRelease.ReturnToSharedPool(small);
 
             // The failure of a write replaces any other, because it shows the caller whether a piece may still arrive.
             await Task.WhenAll(writes);
@@ -104,7 +105,8 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         finally
         {
             await Task.WhenAll(reads.Select(read => ReleaseAsync(read.Data, read.IsLarge)));
-            ArrayPool<byte>.Shared.Return(plain ?? [], clearArray: true);
+            plain.AsSpan().Clear();
+            BufferRelease.ReturnToSharedPool(plain ?? []);
         }
     }
 

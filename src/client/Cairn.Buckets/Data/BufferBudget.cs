@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Cairn.Common;
 
 namespace Cairn.Buckets.Data;
 
@@ -34,6 +35,7 @@ internal sealed class BufferBudget(int buffers)
 
     public void Return(byte[] buffer)
     {
+        BufferRelease.OnReleased(buffer);
         _free.Push(buffer);
         Release();
     }

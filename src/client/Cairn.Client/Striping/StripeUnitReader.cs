@@ -1,4 +1,5 @@
 using System.Buffers;
+using Cairn.Common;
 
 namespace Cairn.Client.Striping;
 
@@ -9,7 +10,7 @@ internal readonly record struct StripeUnit(byte[] Buffer, int Length)
 {
     public ReadOnlyMemory<byte> Data => Buffer.AsMemory(0, Length);
 
-    public void ReturnBuffer() => ArrayPool<byte>.Shared.Return(Buffer);
+    public void ReturnBuffer() => BufferRelease.ReturnToSharedPool(Buffer);
 }
 
 /// <summary>Reads a stream in stripe units of <see cref="StripedObject.ObjectSize"/>.</summary>
@@ -35,7 +36,7 @@ internal sealed class StripeUnitReader(Stream source)
         {
             byte[] larger = ArrayPool<byte>.Shared.Rent(FullUnitBytes);
             buffer.AsSpan(0, length).CopyTo(larger);
-            ArrayPool<byte>.Shared.Return(buffer);
+            BufferRelease.ReturnToSharedPool(buffer);
             buffer = larger;
             Memory<byte> rest = buffer.AsMemory(length, FullUnitBytes - length);
             length += await source.ReadAtLeastAsync(rest, rest.Length, false, cancellationToken).NoContext();

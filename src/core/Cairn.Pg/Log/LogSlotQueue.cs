@@ -248,6 +248,7 @@ internal sealed class LogSlotQueue
         _overflowBytes -= block.OverflowLength;
         if (block.DetachOverflowBuffer() is { Length: > 0 } rest && _spareBuffers.Count < MaxSpares)
         {
+            BufferRelease.OnReleased(rest);
             _spareBuffers.Push(rest);
         }
     }

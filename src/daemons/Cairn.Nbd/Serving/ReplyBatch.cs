@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Runtime.InteropServices;
+using Cairn.Common;
 
 namespace Cairn.Nbd.Serving;
 
@@ -97,7 +98,7 @@ internal sealed class ReplyBatch
     public void Clear()
     {
         Segments.Clear();
-        _stages.ForEach(static s => ArrayPool<byte>.Shared.Return(s));
+        _stages.ForEach(BufferRelease.ReturnToSharedPool);
         _stages.Clear();
         (_stage, _from, _staged) = ([], 0, 0);
         _borrowed.ForEach(static l => l.Dispose());

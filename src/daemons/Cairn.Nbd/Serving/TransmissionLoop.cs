@@ -1,4 +1,5 @@
 using System.Buffers;
+using Cairn.Common;
 using Cairn.Messaging.DataPlane;
 using Cairn.Nbd.Protocol;
 
@@ -151,7 +152,7 @@ internal readonly record struct WritePayload(byte[] Array, int Start, int Length
         }
         else if (Array is not null)
         {
-            ArrayPool<byte>.Shared.Return(Array);
+            BufferRelease.ReturnToSharedPool(Array);
         }
     }
 }

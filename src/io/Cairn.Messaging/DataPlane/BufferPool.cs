@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
 using System.Numerics;
 using System.Runtime.InteropServices;
+using Cairn.Common;
 
 namespace Cairn.Messaging.DataPlane;
 
@@ -126,10 +127,11 @@ internal sealed class BufferPool
     {
         if (array.Length < MinAlignedBytes + PageBytes)
         {
-            ArrayPool<byte>.Shared.Return(array);
+            BufferRelease.ReturnToSharedPool(array);
             return;
         }
 
+        BufferRelease.OnReleased(array);
         int usable = array.Length - PageBytes;
         int index = GetSizeClass(usable);
         if (index >= ClassCount || usable != GetSizeClassBytes(index))

@@ -256,6 +256,7 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
         byte[] memory = block.Unload();
         if (memory.Length == BlockBytes && _spares.Count < MaxSpareBuffers)
         {
+            BufferRelease.OnReleased(memory);
             _spares.Push(memory);
         }
     }

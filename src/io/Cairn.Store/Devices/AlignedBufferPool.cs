@@ -1,4 +1,5 @@
 using System.Numerics;
+using Cairn.Common;
 
 namespace Cairn.Store.Devices;
 
@@ -25,6 +26,7 @@ internal sealed class AlignedBufferPool(long maxBytes) : IDisposable
 
     public void Return(AlignedBuffer buffer)
     {
+        BufferRelease.OnReleased(buffer.Span);
         lock (_free)
         {
             if (_pooledBytes + buffer.Capacity <= maxBytes)

@@ -1,4 +1,5 @@
 using System.Buffers;
+using Cairn.Common;
 
 namespace Cairn.Store.Index;
 
@@ -48,7 +49,7 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
         return true;
     }
 
-    public override void Dispose() => ArrayPool<byte>.Shared.Return(_leaf);
+    public override void Dispose() => BufferRelease.ReturnToSharedPool(_leaf);
 
     private bool TryEnterNextTable()
     {
@@ -74,7 +75,7 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
 
         if (_leaf.Length < payload.Length)
         {
-            ArrayPool<byte>.Shared.Return(_leaf);
+            BufferRelease.ReturnToSharedPool(_leaf);
             _leaf = ArrayPool<byte>.Shared.Rent(payload.Length);
         }
 

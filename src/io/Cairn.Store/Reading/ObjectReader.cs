@@ -1,4 +1,5 @@
 using System.Buffers;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Store.Catalog;
@@ -225,7 +226,7 @@ internal sealed class ObjectReader
         if (count < ReadBufferPool.MinBytes)
         {
             byte[] small = ArrayPool<byte>.Shared.Rent(count);
-            return (new StoreBuffer(small, 0, count, static a => ArrayPool<byte>.Shared.Return(a)), small);
+            return (new StoreBuffer(small, 0, count, BufferRelease.ReturnToSharedPool), small);
         }
 
         (byte[] array, int start) = _engine.ReadBufferPool.Rent(count);

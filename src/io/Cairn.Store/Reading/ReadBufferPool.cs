@@ -1,6 +1,7 @@
 using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using Cairn.Common;
 using Cairn.Store.Devices;
 
 namespace Cairn.Store.Reading;
@@ -50,6 +51,7 @@ internal sealed class ReadBufferPool(long maxBytes) : IReadBufferPool
 
     public void Return(byte[] array)
     {
+        BufferRelease.OnReleased(array);
         lock (_lock)
         {
             int log = BitOperations.Log2((uint)(array.Length - IBlockFile.BlockSize));

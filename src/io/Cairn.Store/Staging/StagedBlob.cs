@@ -128,6 +128,7 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
         if (Interlocked.Decrement(ref _refCount) == 0)
         {
             Chunk = null;
+            BufferRelease.OnReleased(_data);
             buffers.Return(this);
         }
     }

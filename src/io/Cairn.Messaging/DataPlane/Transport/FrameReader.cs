@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.DataPlane.Wire;
@@ -137,7 +138,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         byte[] buffer = Interlocked.Exchange(ref _buffer, []);
         if (buffer.Length > 0)
         {
-            ArrayPool<byte>.Shared.Return(buffer);
+            BufferRelease.ReturnToSharedPool(buffer);
             Budget?.TryResizeBuffer(-_grownBytes, isNeeded: false);
         }
     }
@@ -319,7 +320,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         {
             byte[] other = ArrayPool<byte>.Shared.Rent(size);
             _buffer.AsSpan(_start, available).CopyTo(other);
-            ArrayPool<byte>.Shared.Return(_buffer);
+            BufferRelease.ReturnToSharedPool(_buffer);
             _buffer = other;
         }
         else

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Runtime.InteropServices;
+using Cairn.Common;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.DataPlane.Wire;
 using Cairn.Objects;
@@ -20,6 +21,7 @@ internal sealed class FrameWriter(IByteChannel channel)
     private readonly List<ArraySegment<byte>> _parts = [];
     private byte[] _stage = [];
     private int _staged;
+    private int _maxFlushedBytes;
     private int _from;
     private long _payloadBytes;
     private long _stagedPayloadBytes;
@@ -29,8 +31,9 @@ internal sealed class FrameWriter(IByteChannel channel)
 
     public void EndBatch()
     {
-        ArrayPool<byte>.Shared.Return(_stage);
+        BufferRelease.ReturnToSharedPool(_stage, _maxFlushedBytes);
         _stage = [];
+        _maxFlushedBytes = 0;
         _payload.Clear();
         _header.TrimExcess();
     }
@@ -79,7 +82,7 @@ internal sealed class FrameWriter(IByteChannel channel)
             await FlushAsync(cancellationToken).ConfigureAwait(false);
             if (head > _stage.Length)
             {
-                ArrayPool<byte>.Shared.Return(_stage);
+                BufferRelease.ReturnToSharedPool(_stage);
                 _stage = ArrayPool<byte>.Shared.Rent(head);
             }
         }
@@ -115,6 +118,7 @@ internal sealed class FrameWriter(IByteChannel channel)
 
     public ValueTask FlushAsync(CancellationToken cancellationToken)
     {
+        _maxFlushedBytes = Math.Max(_maxFlushedBytes, _staged);
         if (_parts.Count == 0)
         {
             int length = _staged;

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Net.Security;
 using System.Runtime.CompilerServices;
+using Cairn.Common;
 using Cairn.Messaging.DataPlane.Loops;
 
 namespace Cairn.Messaging.DataPlane.Transport;
@@ -112,7 +113,7 @@ internal sealed class TlsChannel : IByteChannel
             if (output is not null)
             {
                 await plain.SendAsync(output.AsMemory(0, length), CancellationToken.None).ConfigureAwait(false);
-                ArrayPool<byte>.Shared.Return(output);
+                BufferRelease.ReturnToSharedPool(output, length);
             }
         }
 
@@ -155,7 +156,7 @@ internal sealed class TlsChannel : IByteChannel
             int size = Math.Clamp(_end * 4, MinReceiveBytes, MaxReceiveBytes);
             if (size > _input.Length || size <= _input.Length / 8)
             {
-                ArrayPool<byte>.Shared.Return(_input);
+                BufferRelease.ReturnToSharedPool(_input);
                 _input = ArrayPool<byte>.Shared.Rent(size);
             }
 
