@@ -10,9 +10,10 @@ namespace Cairn.Client;
 /// <summary>The context for reading and writing objects in one namespace of a pool. Instances are lightweight and thread-safe.</summary>
 /// <remarks>
 /// A write completes when it is on stable storage on every acting OSD. Do not modify a buffer until the returned task completes. After a
-/// timeout or cancellation, never reuse it, because the operation may still be in flight. Operations on one object are applied in call
-/// order, whether or not each call is awaited. Operations on the data of a striped object fail with <see cref="StripedFileException"/>,
-/// because they would see only its first stripe unit.
+/// timeout or cancellation, the write may still be applied, but only with the buffer's original content. Reusing the buffer is then safe,
+/// although it can cause a reconnection. Operations on one object are applied in call order, whether or not each call is awaited.
+/// Operations on the data of a striped object fail with <see cref="StripedFileException"/>, because they would see only its first stripe
+/// unit.
 /// </remarks>
 public sealed partial class PoolContext : IPoolContext
 {

@@ -68,6 +68,7 @@ internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable
         })
         {
             FirstSent = op is { IsSent: true, IsWrite: true } ? op.FirstSent : null,
+            PayloadOwner = op,
         };
 
     public void HandleBackoff(OsdMap map, OsdSession session, PendingOp op, OpRejectedFrame rejection)

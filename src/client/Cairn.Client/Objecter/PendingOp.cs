@@ -14,7 +14,7 @@ namespace Cairn.Client.Objecter;
 /// <summary>
 /// An operation from its submission to its reply. All mutable state except the completion source is guarded by the objecter's lock.
 /// </summary>
-internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, IThreadPoolWorkItem
+internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, IThreadPoolWorkItem, IPayloadOwner
 {
     private readonly Func<PendingOp, string> _describe;
     private readonly Activity? _span;
@@ -22,6 +22,7 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     private (OsdOpReply Reply, PooledBuffer Payload) _response;
     private int _pendingCount = 1; // Counts the reply and each frame that is being sent from the caller's buffers.
     private bool _isResent;
+    private volatile bool _hasFailed;
 
     /// <param name="describe">Describes the operation's target, for exception messages.</param>
     public PendingOp(long pool, ObjectId? target, PgId? pg, IReadOnlyList<ObjectOp> steps, Func<PendingOp, string> describe)
@@ -131,6 +132,9 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     /// <summary>Whether a frame that has not been sent yet still refers to its data.</summary>
     public bool HasUnsentFrames => Volatile.Read(ref _pendingCount) > 1;
 
+    /// <summary>A failure is reported without waiting for unsent frames, and the caller may then reuse its buffers.</summary>
+    public bool HasWithdrawnPayload => _hasFailed && PayloadBytes > 0;
+
     /// <summary>Lets one more frame reference the caller's buffers until the returned object is disposed.</summary>
     public IDisposable BorrowBuffers(TimeProvider time)
     {
@@ -195,6 +199,7 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
 
     public void Fail(Exception error)
     {
+        _hasFailed = true;
         _span?.EndSpan(error.Message);
         _source.SetException(error);
     }

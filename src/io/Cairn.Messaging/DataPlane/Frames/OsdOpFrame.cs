@@ -17,6 +17,9 @@ public sealed class OsdOpFrame(OsdOp op) : Frame
     /// <summary>The connection's age, by the sender's clock, when the frame was sent. Older releases send 0.</summary>
     public long ConnectedMs { get; init; }
 
+    /// <summary>If this owner withdraws the payload before the frame is encoded, the frame is not sent.</summary>
+    public IPayloadOwner? PayloadOwner { get; init; }
+
     /// <summary>The connection that the frame is sent on.</summary>
     internal DataConnection? Connection { get; set; }
 

@@ -23,6 +23,7 @@ internal sealed class FrameWriter(IByteChannel channel)
     private int _staged;
     private int _maxFlushedBytes;
     private int _from;
+    private uint _payloadCrc;
     private long _payloadBytes;
     private long _stagedPayloadBytes;
 
@@ -48,13 +49,27 @@ internal sealed class FrameWriter(IByteChannel channel)
     /// <returns>False if <see cref="AddLargeFrameAsync"/> must be called to finish adding the frame.</returns>
     public bool TryAdd(Frame frame)
     {
+        if (IsWithdrawn(frame))
+        {
+            return true;
+        }
+
         _header.Clear();
         _payload.Clear();
         frame.Encode(_header, _payload);
         int payloadLength = 0;
+        _payloadCrc = 0;
         foreach (ReadOnlyMemory<byte> part in _payload)
         {
             payloadLength += part.Length;
+            _payloadCrc = ChecksummedMemory.AppendCrc(_payloadCrc, part);
+        }
+
+        // If the payload is still valid now, the checksum covers the right bytes, and the receiver rejects any that change later.
+        Volatile.ReadBarrier();
+        if (IsWithdrawn(frame))
+        {
+            return true;
         }
 
         int total = FramePreamble.Bytes + _header.Length + payloadLength;
@@ -129,6 +144,8 @@ internal sealed class FrameWriter(IByteChannel channel)
         return FlushPartsAsync(cancellationToken);
     }
 
+    private static bool IsWithdrawn(Frame frame) => frame is OsdOpFrame { PayloadOwner.HasWithdrawnPayload: true };
+
     private async ValueTask SendFileAsync(IDeferredData bytes, CancellationToken cancellationToken)
     {
         await FlushAsync(cancellationToken).ConfigureAwait(false);
@@ -155,14 +172,8 @@ internal sealed class FrameWriter(IByteChannel channel)
 
     private void WriteHeader(int payloadLength)
     {
-        uint crc = 0;
-        foreach (ReadOnlyMemory<byte> part in _payload)
-        {
-            crc = ChecksummedMemory.AppendCrc(crc, part);
-        }
-
         _payloadBytes += payloadLength;
-        FramePreamble.Write(_stage.AsSpan(_staged), _header.Written, payloadLength, crc);
+        FramePreamble.Write(_stage.AsSpan(_staged), _header.Written, payloadLength, _payloadCrc);
         _staged += FramePreamble.Bytes + _header.Length;
     }
 
