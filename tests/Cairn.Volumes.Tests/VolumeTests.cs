@@ -289,6 +289,47 @@ public sealed class VolumeTests
         Assert.Throws<ArgumentOutOfRangeException>(() => { _ = volume.DiscardAsync(1, long.MaxValue); });
     });
 
+    /// <summary><see cref="Stream.CopyToAsync(Stream)"/> returns its buffer to the shared pool when it is canceled.</summary>
+    [Fact]
+    public void A_stream_does_not_use_the_buffer_of_a_canceled_write() => Simulate(async world =>
+    {
+        await using Volume volume = await world.CreateAsync(Block);
+        await using Stream stream = volume.OpenStream();
+        using var cancellation = new CancellationTokenSource();
+        byte[] buffer = Bytes(1, Block);
+
+        Task write = stream.WriteAsync(buffer.AsMemory(), cancellation.Token).ToTask();
+        cancellation.Cancel();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => write);
+        Array.Fill(buffer, (byte)2);
+        await world.DelayAsync(5);
+
+        AssertBytes(Bytes(1, Block), await ReadAllAsync(volume));
+    });
+
+    [Fact]
+    public void A_stream_does_not_fill_the_buffer_of_a_canceled_read() => Simulate(async world =>
+    {
+        await using Volume volume = await world.CreateAsync(Block);
+        await volume.WriteAsync(0, Bytes(1, Block));
+        await using Stream stream = volume.OpenStream();
+        using var cancellation = new CancellationTokenSource();
+        byte[] buffer = Bytes(2, Block);
+        async Task<int> ReadBlockAsync() => await stream.ReadAsync(buffer.AsMemory(), cancellation.Token);
+
+        Assert.Equal(Block, await ReadBlockAsync());
+        AssertBytes(Bytes(1, Block), buffer);
+
+        stream.Position = 0;
+        Task read = ReadBlockAsync();
+        cancellation.Cancel();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => read);
+        Array.Fill(buffer, (byte)2);
+        await world.DelayAsync(5);
+
+        AssertBytes(Bytes(2, Block), buffer);
+    });
+
     [Fact]
     public void A_stream_reads_and_writes_at_its_position() => Simulate(async world =>
     {

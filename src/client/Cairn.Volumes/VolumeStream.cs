@@ -1,8 +1,14 @@
+using System.Buffers;
 using Cairn.Client;
+using Cairn.Common;
 
 namespace Cairn.Volumes;
 
 /// <summary>A seekable stream over a volume.</summary>
+/// <remarks>
+/// The callers of a stream reuse their buffers after a cancellation, whereas a volume's operation continues. A call that can be canceled
+/// therefore uses a private buffer, which is left to the garbage collector unless the call succeeds.
+/// </remarks>
 internal sealed class VolumeStream(Volume volume) : Stream
 {
     private long _position;
@@ -23,14 +29,37 @@ internal sealed class VolumeStream(Volume volume) : Stream
 
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
-        int read = await volume.ReadAsync(_position, buffer, cancellationToken).NoContext();
+        int read;
+        if (cancellationToken.CanBeCanceled)
+        {
+            byte[] copy = ArrayPool<byte>.Shared.Rent(buffer.Length);
+            read = await volume.ReadAsync(_position, copy.AsMemory(0, buffer.Length), cancellationToken).NoContext();
+            copy.AsMemory(0, read).CopyTo(buffer);
+            BufferRelease.ReturnToSharedPool(copy);
+        }
+        else
+        {
+            read = await volume.ReadAsync(_position, buffer, CancellationToken.None).NoContext();
+        }
+
         _position += read;
         return read;
     }
 
     public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
     {
-        await volume.WriteAsync(_position, buffer, cancellationToken).NoContext();
+        if (cancellationToken.CanBeCanceled)
+        {
+            byte[] copy = ArrayPool<byte>.Shared.Rent(buffer.Length);
+            buffer.CopyTo(copy);
+            await volume.WriteAsync(_position, copy.AsMemory(0, buffer.Length), cancellationToken).NoContext();
+            BufferRelease.ReturnToSharedPool(copy);
+        }
+        else
+        {
+            await volume.WriteAsync(_position, buffer, CancellationToken.None).NoContext();
+        }
+
         _position += buffer.Length;
     }
 
