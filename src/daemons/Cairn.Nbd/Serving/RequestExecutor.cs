@@ -87,6 +87,7 @@ internal sealed class RequestExecutor(
 
                     await ExecuteWriteAsync(request, writePayload).ConfigureAwait(false);
                     writePayload.Return();
+                    writePayload = default;
                     SendStatusReply(request, reserved, NbdError.None, "");
                     return;
             }
@@ -101,7 +102,6 @@ internal sealed class RequestExecutor(
         }
         catch (Exception e)
         {
-            // The payload is left to the garbage collector, because it may still be in use.
             (NbdError error, string reason) = MapError(e);
             if (error == NbdError.Io)
             {
@@ -116,6 +116,7 @@ internal sealed class RequestExecutor(
         }
         finally
         {
+            writePayload.Abandon(); // The payload of a failed write may still be in use.
             DecrementInFlight();
         }
     }

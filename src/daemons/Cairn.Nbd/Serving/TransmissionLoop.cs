@@ -144,6 +144,15 @@ internal readonly record struct WritePayload(byte[] Array, int Start, int Length
         return new WritePayload(array, start, length);
     }
 
+    /// <summary>Leaves the array to the garbage collector, so that it no longer counts against the pool's limit.</summary>
+    public void Abandon()
+    {
+        if (Length >= PayloadArrayPool.MinBytes)
+        {
+            PayloadArrayPool.Untrack(Array);
+        }
+    }
+
     public void Return()
     {
         if (Length >= PayloadArrayPool.MinBytes)
