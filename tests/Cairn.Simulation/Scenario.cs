@@ -39,6 +39,12 @@ public sealed partial record Scenario
 
     public static Scenario FromSeed(ulong seed, ScenarioOverrides limits)
     {
+        if (limits.IsHalfErasure)
+        {
+            // Volumes have no xattrs, so the erasure-coded half runs the object workload.
+            limits = seed % 2 == 0 ? limits with { Erasure = true, Volumes = limits.Volumes ?? false } : limits with { Erasure = false };
+        }
+
         bool isErasure = limits.Erasure ?? (limits.Osds is null && new SeededRandom(seed ^ 0xe2a5).NextBool(0.15));
         var libraryRandom = new SeededRandom(seed ^ 0x7012e5);
         if (limits.Buckets)

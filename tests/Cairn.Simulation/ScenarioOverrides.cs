@@ -28,6 +28,9 @@ public sealed record ScenarioOverrides
     /// <summary>Whether all scenarios use an erasure-coded pool or none does.</summary>
     public bool? Erasure { get; init; }
 
+    /// <summary>Whether even seeds write objects and xattrs to an erasure-coded pool, while odd seeds use a replicated pool.</summary>
+    public bool IsHalfErasure { get; init; }
+
     /// <summary>The simulated duration of the fault phase, in seconds.</summary>
     public int? Seconds { get; init; }
 
@@ -41,5 +44,6 @@ public sealed record ScenarioOverrides
         Buckets ? " --buckets all" : "",
         Pairs ? " --pairs all" : "",
         Erasure is { } erasure ? $" --erasure {(erasure ? "all" : "none")}" : "",
+        IsHalfErasure ? " --erasure half" : "",
         Seconds is { } seconds ? FormattableString.Invariant($" --seconds {seconds}") : "");
 }

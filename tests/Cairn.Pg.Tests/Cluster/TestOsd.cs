@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Effects;
@@ -7,6 +8,8 @@ using Cairn.Pg.Inputs;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Reservations;
+using Cairn.Simulation.Buffers;
+using Cairn.Simulation.Network;
 using Cairn.Simulation.Stores;
 
 namespace Cairn.Pg.Tests.Cluster;
@@ -14,6 +17,7 @@ namespace Cairn.Pg.Tests.Cluster;
 /// <summary>One OSD of a <see cref="TestCluster"/>: a store and the PGs that it hosts.</summary>
 internal sealed class TestOsd(TestCluster cluster, OsdId id)
 {
+    private readonly BufferLender _buffers = new();
     private readonly EffectList _effects = new();
     private readonly Queue<(PgId Pg, ulong Token, ulong Ticket)> _unflushed = new();
     private readonly Dictionary<PgId, long> _wakes = [];
@@ -55,7 +59,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
 
     public PlacementGroup this[PgId pg] => Pgs[pg];
 
-    public PgEnvironment Environment => new(Id, Store, cluster.GetMapping, cluster.Options);
+    public PgEnvironment Environment => new(Id, Store, cluster.GetMapping, cluster.Options) { Allocate = _buffers.Allocate };
 
     public void Create(PgId pg)
     {
@@ -88,8 +92,11 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
             _wakes.Remove(pg);
         }
 
-        group.Handle(input, Now, _effects);
-        ExecuteEffects(pg);
+        _buffers.Deliver(input, lent =>
+        {
+            group.Handle(lent, Now, _effects);
+            ExecuteEffects(pg);
+        });
         AfterInput?.Invoke();
     }
 
@@ -203,6 +210,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
         foreach (PgEffect effect in effects)
         {
             ExecuteEffects(pg, effect);
+            _buffers.OnExecuted(effect);
         }
     }
 
@@ -225,7 +233,8 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
                 cluster.Defer(() => Handle(pg, Read(pg, read)));
                 break;
             case ReplyToClient reply:
-                cluster.Replies.Add(reply);
+                var received = (OsdOpReplyFrame)WireCopy.Encode(new OsdOpReplyFrame(reply.Reply)).Decode();
+                cluster.Replies.Add(reply with { Reply = received.Reply });
                 break;
             case DropClientOp drop:
                 cluster.Drops.Add(drop);

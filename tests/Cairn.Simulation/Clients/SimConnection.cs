@@ -98,13 +98,11 @@ public sealed class SimConnection : IDataConnection
     }
 
     /// <summary>Sends a frame from the OSD to the client.</summary>
-    internal void Reply(Frame frame) => SendToClient(() =>
+    internal void Reply(Frame frame)
     {
-        _unanswered = Math.Max(0, _unanswered - 1);
-        frame =
-            Client.InterceptReply is { } intercept && frame is OsdOpReplyFrame sent ? new OsdOpReplyFrame(intercept(sent.Reply)) : frame;
-        _session.OnFrame(frame, PooledBuffer.Empty);
-    });
+        EncodedFrame encoded = WireCopy.Encode(frame);
+        SendToClient(() => Receive(encoded));
+    }
 
     /// <summary>Performs the handshake, which takes one round trip.</summary>
     internal Task<IDataConnection> ConnectAsync()
@@ -114,6 +112,21 @@ public sealed class SimConnection : IDataConnection
     }
 
     internal void Reset() => Close(new IOException("connection reset"));
+
+    /// <summary>Passes a frame to the client in a pooled buffer, which the client must release.</summary>
+    private void Receive(EncodedFrame encoded)
+    {
+        _unanswered = Math.Max(0, _unanswered - 1);
+        PooledBuffer payload = PooledBuffer.Rent(encoded.Payload.Length, out Memory<byte> memory);
+        encoded.Payload.CopyTo(memory);
+        Frame frame = encoded.Decode(payload.Memory);
+        if (Client.InterceptReply is { } intercept && frame is OsdOpReplyFrame sent)
+        {
+            frame = new OsdOpReplyFrame(intercept(sent.Reply));
+        }
+
+        _session.OnFrame(frame, payload);
+    }
 
     private void SendToOsd(Action arrive) => _simCluster.Network.Send(
         Client.Address,

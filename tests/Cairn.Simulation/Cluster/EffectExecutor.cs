@@ -24,6 +24,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
         foreach (PgEffect effect in effects)
         {
             Execute(host, effect);
+            process.Buffers.OnExecuted(effect);
         }
 
         effects.Clear();

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Pg;
@@ -17,6 +18,8 @@ namespace Cairn.Simulation.Cluster;
 public sealed class SimCluster
 {
     private readonly List<ClientProcess> _clients = [];
+
+    static SimCluster() => BufferRelease.IsPoisoning = true;
 
     public SimCluster(ulong seed, ClusterOptions options, EventTrace trace)
     {

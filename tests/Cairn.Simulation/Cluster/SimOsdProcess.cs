@@ -7,6 +7,7 @@ using Cairn.Pg;
 using Cairn.Pg.Hosting;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
+using Cairn.Simulation.Buffers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Network;
 using Cairn.Simulation.Randomness;
@@ -53,7 +54,7 @@ public sealed class SimOsdProcess
         IsOlderRelease = simCluster.Options.OlderReleaseShare > 0 && random.NextBool(simCluster.Options.OlderReleaseShare);
         Environment = new PgEnvironment(simOsd.Id, simOsd.Disk.Store, simCluster.PlacementCache.Map, simCluster.Options.Pg)
         {
-            Allocate = static (_, length) => Enumerable.Repeat((byte)0xA5, length).ToArray(), // Pooled buffers are not cleared.
+            Allocate = Buffers.Allocate,
             TryReserve = (_, _) => ++_reservations % 16 != 0,
         };
         _progress = new PgShardTracker(simCluster.Options.ShardCount);
@@ -61,6 +62,8 @@ public sealed class SimOsdProcess
             [.. Enumerable.Range(0, _progress.Count).Select(i => new SimShard(simCluster, simOsd, this, _progress, i, random.Fork()))];
         _shardsLoading = _shards.Length;
     }
+
+    public BufferLender Buffers { get; } = new();
 
     public PgEnvironment Environment { get; }
 

@@ -77,8 +77,11 @@ public sealed class SimShard
             Execute(host);
         }
 
-        host.Group.Handle(input, _process.Now, _effects);
-        Execute(host);
+        _process.Buffers.Deliver(input, lent =>
+        {
+            host.Group.Handle(lent, _process.Now, _effects);
+            Execute(host);
+        });
     }
 
     public void Tick()

@@ -31,12 +31,14 @@ public static class WireCopy
         return PgMessageCodec.Decode(header.WrittenSpan, Join(payload), details.WrittenSpan);
     }
 
-    public static OsdOp Create(OsdOpFrame request)
+    public static OsdOp Create(OsdOpFrame request) => ((OsdOpFrame)Encode(request).Decode()).Op;
+
+    public static EncodedFrame Encode(Frame frame)
     {
         var header = new ProtoWriter();
         var payload = new List<ReadOnlyMemory<byte>>();
-        request.Encode(header, payload);
-        return ((OsdOpFrame)FrameDecoder.Decode(header.Written, Join(payload))).Op;
+        frame.Encode(header, payload);
+        return new EncodedFrame(header.Written.ToArray(), Join(payload));
     }
 
     private static byte[] Join(List<ReadOnlyMemory<byte>> payload)

@@ -1,7 +1,9 @@
 namespace Cairn.Objects.Transactions;
 
 /// <summary>Changes to one PG's collection, applied in order and atomically.</summary>
-/// <remarks>The store borrows the data buffers until the transaction is durable.</remarks>
+/// <remarks>
+/// A transaction only borrows its data and values. The store uses large data until it is durable, and copies the rest on submission.
+/// </remarks>
 public sealed class StoreTransaction
 {
     private readonly List<StoreOp> _ops = [];

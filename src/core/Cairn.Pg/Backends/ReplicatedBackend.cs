@@ -1,6 +1,7 @@
 using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Info;
 using Cairn.Pg.Locking;
@@ -73,19 +74,23 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         return !isDegraded || (!isAnyOlder && completeCopies >= Math.Max(2, pg.Pool.MinSize));
     }
 
+    [Borrows(Until.RequestEnds)]
     public override void Read(
         WaitingOp op, ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
     {
+        // A read's buffer is borrowed for one input. A write replies later than that, and so does an operation with more reads to wait for.
+        ReadPurpose purpose = op.IsWrite || extents.Count > 1 ? ReadPurpose.Client : ReadPurpose.ClientReply;
         var data = new ReadOnlyMemory<byte>[extents.Count];
         int left = data.Length;
         string? error = null;
         for (int i = 0; i < data.Length; i++)
         {
             int index = i;
-            pg.Reads.Read(state, extents[i].Offset, (int)extents[i].Length, ReadPurpose.Client, read =>
+            pg.Reads.Read(state, extents[i].Offset, (int)extents[i].Length, purpose, read =>
             {
                 error ??= read.Error ?? (read.Data is null ? "object data not found" : null);
-                data[index] = read.Data ?? default;
+                ReadOnlyMemory<byte> bytes = read.Data ?? default;
+                data[index] = op.IsWrite || left > 1 ? CopyForRequest(op, bytes) : bytes;
                 if (--left == 0)
                 {
                     callback(error, data);
@@ -118,4 +123,11 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
     public override InconsistentObject? FindInconsistency(
         ObjectId id, SortedDictionary<PeerId, ScrubEntry> copies, IEnumerable<PeerId> all) =>
         ScrubMapComparer.CompareCopies(id, pg.Whoami, copies, all);
+
+    private ReadOnlyMemory<byte> CopyForRequest(WaitingOp op, ReadOnlyMemory<byte> bytes)
+    {
+        Memory<byte> copy = pg.Environment.Allocate(op.ConnectionToken, bytes.Length);
+        bytes.CopyTo(copy);
+        return copy;
+    }
 }

@@ -3,6 +3,7 @@ using Cairn.Maps.Snapshots;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Leases;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Ops;
@@ -27,11 +28,13 @@ internal sealed class ClientReadHandler(
     private readonly List<WaitingOp> _inProgress = [];
 
     /// <summary>A transaction that stays empty, because reads change nothing.</summary>
+    [Borrows(Until.InputEnds)]
     private readonly StoreTransaction _emptyTransaction = new();
 
     public bool HasWaitingOps => _waitingForLease.Count + _listingsWaiting.Count > 0;
 
     /// <returns>False if the operation must wait.</returns>
+    [Borrows(Until.RequestEnds)]
     public bool TryRead(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
         if (replies.TryReject(op))

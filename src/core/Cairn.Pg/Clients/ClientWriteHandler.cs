@@ -3,6 +3,7 @@ using Cairn.Maps.Snapshots;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Log;
@@ -31,6 +32,7 @@ internal sealed class ClientWriteHandler(
     private bool IsOsdFull => pg.Fullness == StoreFullness.Full || writeReplicator.IsReplicaFull;
 
     /// <returns>False if the operation must wait.</returns>
+    [Borrows(Until.RequestEnds)]
     public bool TryWrite(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
         if (op.Duplicate is { } before || pg.Log.TryFindRequest(op.Id, out before))

@@ -11,9 +11,12 @@ namespace Cairn.Pg.Clients;
 internal sealed class ObjectDataFetcher(PgContext pg, RecoveryScheduler recovery)
 {
     /// <param name="callback">Receives the error, or null if there is none, and the data.</param>
-    public void Fetch(WaitingOp op, ObjectId id, OpOutcome outcome, Action<string?, FetchedData> callback) => pg.Backend.Read(
-        op, outcome.RequiredObject ?? id, outcome.RequiredExtents,
-        (error, extents) => callback(error, new FetchedData(outcome.Before, extents)));
+    public void Fetch(WaitingOp op, ObjectId id, OpOutcome outcome, Action<string?, FetchedData> callback)
+    {
+        ObjectId state = outcome.RequiredObject ?? id;
+        ObjectStat? before = outcome.Before;
+        pg.Backend.Read(op, state, outcome.RequiredExtents, (error, extents) => callback(error, new FetchedData(before, extents)));
+    }
 
     /// <summary>Marks the unreadable local copy as missing, so that it is recovered from another replica.</summary>
     /// <returns>Whether an intact replica may exist. If so, the operation waits for recovery.</returns>

@@ -5,9 +5,9 @@ public enum ReadPurpose
 {
     /// <summary>A client is waiting for the data.</summary>
     Client,
-    Recovery,
 
-    /// <summary>Like <see cref="Recovery"/>, but the core does not retain the borrowed buffer.</summary>
-    RecoveryParts,
+    /// <summary>Like <see cref="Client"/>, but the PG replies from the read's own buffer, so the shell may defer filling it.</summary>
+    ClientReply,
+    Recovery,
     Scrub,
 }

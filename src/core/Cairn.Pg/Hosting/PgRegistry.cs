@@ -2,6 +2,7 @@ using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Clients;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Inputs;
@@ -36,6 +37,7 @@ public sealed class PgRegistry<THost>(
     private readonly PgFactory _factory = new(environment, findMap);
     private readonly Queue<(PgId Pg, PgConstructor Create)> _toCreate = new();
     private readonly OsdMapAdvanceHandler<THost> _advancer = new(environment.Whoami, findMap);
+    [Borrows(Until.InputEnds)]
     private readonly Queue<HostingEffect> _effects = new();
     private readonly PendingItemQueue _pending = new();
     private readonly AbsentPgTracker _absent = new();

@@ -35,8 +35,8 @@ public sealed record Persisted(ulong Token) : PgInput;
 
 /// <summary>The result of a <see cref="Effects.ReadData"/>.</summary>
 /// <param name="Data">
-/// Null if the object does not exist or <paramref name="Error"/> is set. The buffer is borrowed until the reply or message built from it
-/// has been sent.
+/// Null if the object does not exist or <paramref name="Error"/> is set. The buffer is borrowed until the effects of this input have been
+/// executed.
 /// </param>
 /// <param name="Error">The error, if the data could not be read or failed checksum verification.</param>
 public sealed record DataRead(ulong Token, ReadOnlyMemory<byte>? Data, string? Error = null) : PgInput;

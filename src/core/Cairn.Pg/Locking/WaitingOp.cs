@@ -1,11 +1,13 @@
 using Cairn.Maps.Auth;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Locking;
 
 /// <summary>A client operation that is waiting or running in the PG.</summary>
+[Borrows(Until.RequestEnds)]
 internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermissions client)
 {
     private readonly DataRange _range = OpRange.GetRange(op.Steps);

@@ -1,5 +1,6 @@
 using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Peering;
 
 namespace Cairn.Pg.Messages;
@@ -12,7 +13,7 @@ internal sealed class MessageRouter(PgCore pg)
     /// </summary>
     private const int MaxWaiting = 4096;
 
-    private readonly Queue<(PeerId From, PgMessage Message)> _waiting = [];
+    private readonly Queue<(PeerId From, Owned<PgMessage> Message)> _waiting = [];
 
     public void OnMessage(PeerId from, PgMessage message, bool canAct)
     {
@@ -21,7 +22,7 @@ internal sealed class MessageRouter(PgCore pg)
         {
             if (_waiting.Count < MaxWaiting)
             {
-                _waiting.Enqueue((from, message));
+                _waiting.Enqueue((from, Owned.Copy(message)));
             }
         }
         else if (message.Epoch >= pg.Interval.Since && IsFromCurrentIncarnation(from, message) && !pg.Backend.TryIntercept(from, message))
@@ -35,7 +36,7 @@ internal sealed class MessageRouter(PgCore pg)
         for (int left = _waiting.Count; left > 0; left--)
         {
             var (from, message) = _waiting.Dequeue();
-            OnMessage(from, message, canAct: true);
+            OnMessage(from, message.Value, canAct: true);
         }
     }
 

@@ -1,8 +1,10 @@
 using Cairn.Objects;
+using Cairn.Pg.Buffers;
 
 namespace Cairn.Pg.Ops;
 
 /// <summary>The xattrs or omap entries that an operation has set or removed so far, layered over those in the store.</summary>
+[Borrows(Until.InputEnds)]
 internal sealed class KeyValueOverlay
 {
     // Null marks a removed entry. In Utf8Order, as the store lists them.

@@ -1,9 +1,11 @@
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Buffers;
 
 namespace Cairn.Pg.Ops;
 
 /// <summary>The state of one execution of an operation: its object, time and data, and the data that it still needs.</summary>
+[Borrows(Until.InputEnds)]
 internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
 {
     private readonly List<DataExtent> _requiredExtents = [];

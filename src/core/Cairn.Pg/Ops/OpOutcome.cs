@@ -4,7 +4,7 @@ using Cairn.Objects.Operations;
 namespace Cairn.Pg.Ops;
 
 /// <summary>The result of executing an operation: either a final result, or a request for the data that it needs first.</summary>
-public sealed class OpOutcome
+public sealed record OpOutcome
 {
     /// <summary>Creates the outcome of an operation that was rejected without being executed.</summary>
     public static OpOutcome CreateRejected(OpStatus status, string message) => new() { Status = status, Message = message };

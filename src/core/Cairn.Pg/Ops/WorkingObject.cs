@@ -2,10 +2,12 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Buffers;
 
 namespace Cairn.Pg.Ops;
 
 /// <summary>The object after the steps executed so far. The operation's own changes are layered over the catalog's state.</summary>
+[Borrows(Until.InputEnds)]
 internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 {
     private readonly DataOverlay _data = new();

@@ -195,7 +195,7 @@ internal static class WriteStepExecutor
 
         for (int i = 0; i < stored.Count; i++)
         {
-            context.Object.Write(stored[i].Offset, data[i].ToArray()); // Copy it: the read buffer is only borrowed.
+            context.Object.Write(stored[i].Offset, data[i]);
         }
 
         context.Object.ClearXattrs();

@@ -96,7 +96,7 @@ internal static class ClonePushBuilder
             ? ([], from.DataOffset)
             : GetNextChunkRanges(pg, changes, state.Stat.Size, from.DataOffset);
         DeltaPushBuilder.ReadRanges(
-            pg, state.Id, parts, isRetained: false, (data, error) => callback(data is null ? null : CreatePush(data), error));
+            pg, state.Id, parts, (data, error) => callback(data is null ? null : CreatePush(data), error));
 
         Push CreatePush(IReadOnlyList<DataPart> data)
         {

@@ -1,4 +1,5 @@
 using Cairn.Objects;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
@@ -28,8 +29,7 @@ internal static class DeltaPushBuilder
             return false;
         }
 
-        ReadRanges(
-            pg, id, parts, isRetained: true, (data, _) => callback(data is null ? null : new ReadAhead(stat.Version, stat.Size, data)));
+        ReadRanges(pg, id, parts, (data, _) => callback(data is null ? null : new ReadAhead(stat.Version, stat.Size, Owned.Copy(data))));
         return true;
     }
 
@@ -54,8 +54,8 @@ internal static class DeltaPushBuilder
             return false;
         }
 
-        ReadRanges(pg, id, parts, isRetained: false,
-            (data, error) => callback(data is null ? null : CreatePush([.. ahead?.Data ?? [], .. data]), error));
+        ReadRanges(pg, id, parts,
+            (data, error) => callback(data is null ? null : CreatePush([.. ahead?.Data.Value ?? [], .. data]), error));
         return true;
 
         Push CreatePush(IReadOnlyList<DataPart> data) =>
@@ -87,10 +87,10 @@ internal static class DeltaPushBuilder
         return changes.IsAll || isTooMuch ? null : parts;
     }
 
-    /// <param name="isRetained">Whether the data is needed for longer than the read buffer is borrowed.</param>
     /// <param name="id">The object's head or one of its clones.</param>
-    public static void ReadRanges(
-        PgContext pg, ObjectId id, DataRange[] parts, bool isRetained, Action<IReadOnlyList<DataPart>?, string> callback)
+    /// <param name="callback">Receives the data, which is borrowed until the input ends.</param>
+    [Borrows(Until.InputEnds)]
+    public static void ReadRanges(PgContext pg, ObjectId id, DataRange[] parts, Action<IReadOnlyList<DataPart>?, string> callback)
     {
         List<(DataRange Span, int First, int End)> reads = CoalesceReads(parts, (ulong)pg.Options.RecoveryChunkBytes);
         var data = new DataPart[parts.Length];
@@ -102,11 +102,9 @@ internal static class DeltaPushBuilder
 
         string? error = null;
         int left = reads.Count;
-        bool isCopied = isRetained || left > 1; // Otherwise the first read's buffer would be held until the last read ends.
         foreach ((DataRange span, int first, int end) in reads)
         {
-            ReadPurpose purpose = isCopied ? ReadPurpose.RecoveryParts : ReadPurpose.Recovery;
-            pg.Reads.Read(id, span.From, (int)span.Length, purpose, read =>
+            pg.Reads.Read(id, span.From, (int)span.Length, ReadPurpose.Recovery, read =>
             {
                 if (read.Error is not null || read.Data is not { } bytes || (ulong)bytes.Length != span.Length)
                 {
@@ -114,6 +112,7 @@ internal static class DeltaPushBuilder
                 }
                 else
                 {
+                    bool isCopied = left > 1; // Only the last read is still borrowed when the callback runs.
                     for (int i = first; i < end; i++)
                     {
                         ReadOnlyMemory<byte> part = bytes.Slice((int)(parts[i].From - span.From), (int)parts[i].Length);

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Recovery;
@@ -60,4 +61,4 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
 
 /// <param name="Version">The object's version when reading began. The data may or may not include later writes.</param>
 /// <param name="Size">The object's size at that time.</param>
-internal sealed record ReadAhead(Eversion Version, ulong Size, IReadOnlyList<DataPart> Data);
+internal sealed record ReadAhead(Eversion Version, ulong Size, Owned<IReadOnlyList<DataPart>> Data);

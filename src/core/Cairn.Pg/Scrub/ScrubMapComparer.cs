@@ -68,6 +68,18 @@ internal static class ScrubMapComparer
         return bad.Count == 0 ? null : new InconsistentObject(id, source, good?.Version ?? Eversion.Zero, bad.ToImmutable());
     }
 
+    /// <summary>Whether the two most common contents have the same version and the same number of readable copies.</summary>
+    public static bool IsTied(IEnumerable<ScrubEntry> copies)
+    {
+        List<(int Votes, Eversion Version)> ranking = copies
+            .Where(static copy => !copy.ReadFailed)
+            .GroupBy(static copy => copy)
+            .Select(static same => (same.Count(), same.Key.Version))
+            .OrderDescending()
+            .ToList();
+        return ranking.Count > 1 && ranking[0] == ranking[1];
+    }
+
     /// <summary>Selects the entry that most readable replicas agree on. Ties go to the newest version, then to the primary.</summary>
     private static ScrubEntry? SelectAuthoritative(PeerId primary, SortedDictionary<PeerId, ScrubEntry> copies)
     {

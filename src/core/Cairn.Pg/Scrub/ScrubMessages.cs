@@ -29,5 +29,5 @@ public readonly record struct ScrubEntry(
     ObjectId Object, Eversion Version, ulong Size, uint XattrDigest, uint OmapDigest, uint DataDigest, bool ReadFailed)
 {
     /// <summary>A shard's <see cref="Erasure.ShardSignature"/>, which it has instead of a data digest.</summary>
-    public ReadOnlyMemory<byte> Signature { get; init; }
+    public byte[]? Signature { get; init; }
 }

@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Intervals;
 
@@ -11,7 +12,7 @@ namespace Cairn.Pg.Storage;
 internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritten)
 {
     private readonly Queue<Waiting> _waiting = [];
-    private readonly Queue<(StoreTransaction Transaction, Waiting Waiting)> _held = [];
+    private readonly Queue<(Owned<StoreTransaction> Transaction, Waiting Waiting)> _held = [];
     private readonly Dictionary<ulong, Action> _childCallbacks = [];
     private ulong _lastToken;
     private ulong _interval;
@@ -32,7 +33,7 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
         _holds--;
         while (_holds == 0 && _held.TryDequeue(out var held))
         {
-            Submit(held.Transaction, held.Waiting);
+            Submit(held.Transaction.Value, held.Waiting);
         }
     }
 
@@ -99,7 +100,7 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
     {
         if (_holds > 0)
         {
-            _held.Enqueue((transaction, waiting));
+            _held.Enqueue((Owned.Copy(transaction), waiting));
         }
         else
         {

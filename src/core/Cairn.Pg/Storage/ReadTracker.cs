@@ -27,9 +27,10 @@ internal sealed class ReadTracker(PgContext pg)
 
     public void Read(ObjectId id, ulong offset, int length, ReadPurpose purpose, Action<DataRead> callback)
     {
-        _waiting[++_lastToken] = (callback, purpose == ReadPurpose.Client);
+        bool isForClient = purpose is ReadPurpose.Client or ReadPurpose.ClientReply;
+        _waiting[++_lastToken] = (callback, isForClient);
         ReadData read = new(_lastToken, id, offset, length, purpose);
-        if (purpose == ReadPurpose.Client && ++_clientReads > MaxClientReads)
+        if (isForClient && ++_clientReads > MaxClientReads)
         {
             _deferred.Enqueue(read);
         }

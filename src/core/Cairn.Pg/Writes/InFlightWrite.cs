@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
@@ -9,6 +10,7 @@ namespace Cairn.Pg.Writes;
 /// <summary>A write that is not yet durable on every replica.</summary>
 /// <param name="message">The message that most replicas were sent.</param>
 /// <param name="others">The replicas that were sent a different message, and that message.</param>
+[Borrows(Until.RequestEnds)]
 internal sealed class InFlightWrite(RepOp message, List<(PeerId Copy, RepOp Share)>? others, long submittedAtMs)
 {
     public LogEntry Entry { get; } = message.Entry;

@@ -66,7 +66,7 @@ internal sealed class DiskScheduler(ShardServices services, Shard shard, InFligh
     {
         WorkClass workClass = read.Purpose switch
         {
-            ReadPurpose.Recovery or ReadPurpose.RecoveryParts => WorkClass.Recovery,
+            ReadPurpose.Recovery => WorkClass.Recovery,
             ReadPurpose.Scrub => WorkClass.Scrub,
             _ => WorkClass.Client,
         };
@@ -149,8 +149,7 @@ internal sealed class DiskScheduler(ShardServices services, Shard shard, InFligh
     private void StartRead(PgId pg, ReadData read)
     {
         _inFlight++;
-        // A shard's data is copied before it is sent, so the client could not verify it.
-        _ = ReadAsync(pg, read, isForSend: UseZeroCopyReads && read.Purpose == ReadPurpose.Client && !pg.Shard.IsValid);
+        _ = ReadAsync(pg, read, isForSend: UseZeroCopyReads && read.Purpose == ReadPurpose.ClientReply);
     }
 
     private async Task ReadAsync(PgId pg, ReadData read, bool isForSend)

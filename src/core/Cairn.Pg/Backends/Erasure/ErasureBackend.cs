@@ -1,9 +1,9 @@
 using System.Collections.Immutable;
-using System.Runtime.InteropServices;
 using Cairn.Erasure;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Info;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Log;
@@ -27,7 +27,7 @@ internal sealed class ErasureBackend : PoolBackend
     private readonly ShardPushBuilder _pushes;
 
     /// <summary>The messages that wait for the next input, in which the writes that have just been applied are visible.</summary>
-    private readonly List<(PeerId From, PgMessage Message)> _deferred = [];
+    private readonly List<(PeerId From, Owned<PgMessage> Message)> _deferred = [];
     private readonly List<(WaitingOp Op, Action<string?> Resume)> _waitingForMemory = [];
 
     /// <summary>The version up to which all shards of this interval have the log. It is null until they have all been activated.</summary>
@@ -108,7 +108,7 @@ internal sealed class ErasureBackend : PoolBackend
         {
             _deferred.RemoveAt(0);
             _isRoutingDeferred = true;
-            _pg.Router.OnMessage(from, message, canAct: true);
+            _pg.Router.OnMessage(from, message.Value, canAct: true);
             _isRoutingDeferred = false;
             if (_deferred.Count > 0)
             {
@@ -148,7 +148,7 @@ internal sealed class ErasureBackend : PoolBackend
         bool isFromPrimary = from == _pg.Interval.Primary;
         if (isFromPrimary && ((_deferred.Count > 0 && !_isRoutingDeferred) || ApplyWritesBefore(message)))
         {
-            _deferred.Insert(_isRoutingDeferred ? 0 : _deferred.Count, (from, CopyBorrowedData(message)));
+            _deferred.Insert(_isRoutingDeferred ? 0 : _deferred.Count, (from, Owned.Copy(message)));
             _pg.WakeAt(_pg.NowMs);
             return true;
         }
@@ -221,6 +221,7 @@ internal sealed class ErasureBackend : PoolBackend
         }
     }
 
+    [Borrows(Until.RequestEnds)]
     public override void Read(
         WaitingOp op, ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
     {
@@ -303,16 +304,17 @@ internal sealed class ErasureBackend : PoolBackend
     public override ScrubEntry AddToDigest(ScrubEntry entry, ulong seed, ulong offset, ReadOnlyMemory<byte> data)
     {
         ulong bytes = Math.Min(ShardSignature.Bytes, GetStoredBytes(entry.Size));
-        entry = entry.Signature.IsEmpty ? entry with { Signature = new byte[bytes] } : entry;
-        ShardSignature.Add(MemoryMarshal.AsMemory(entry.Signature), seed, offset, data);
+        entry = entry.Signature is null ? entry with { Signature = new byte[bytes] } : entry;
+        ShardSignature.Add(entry.Signature, seed, offset, data);
         return entry;
     }
 
     /// <summary>With two parity shards or more, a single shard that does not fit is the only one without which the others do.</summary>
     public override InconsistentObject? FindInconsistency(ObjectId id, SortedDictionary<PeerId, ScrubEntry> copies, IEnumerable<PeerId> all)
     {
-        InconsistentObject? found = ScrubMapComparer.CompareCopies(
-            id, _pg.Whoami, new(copies.ToDictionary(static c => c.Key, static c => c.Value with { Signature = default })), all);
+        SortedDictionary<PeerId, ScrubEntry> metadata =
+            new(copies.ToDictionary(static c => c.Key, static c => c.Value with { Signature = null }));
+        InconsistentObject? found = ScrubMapComparer.CompareCopies(id, _pg.Whoami, metadata, all);
         ImmutableSortedDictionary<PeerId, ScrubErrors> errors = found?.ErrorsByOsd ?? ImmutableSortedDictionary<PeerId, ScrubErrors>.Empty;
         List<PeerId> good = [.. copies.Keys.Where(copy => !errors.ContainsKey(copy))];
         bool Fit(IEnumerable<PeerId> some) =>
@@ -325,21 +327,15 @@ internal sealed class ErasureBackend : PoolBackend
             good = [.. good.Except(suspects)];
         }
 
-        return errors.IsEmpty ? null
-            : new InconsistentObject(
-                id, Locator.HasEnoughShards(good) ? good[0] : (PeerId?)null, found?.Version ?? copies.First().Value.Version, errors);
-    }
-
-    private static PgMessage CopyBorrowedData(PgMessage message) => message switch
-    {
-        Push push => push with { Data = [.. push.Data.Select(static part => part with { Bytes = part.Bytes.ToArray() })] },
-        RepOp write => write with
+        if (errors.IsEmpty)
         {
-            Transaction = write.Transaction.Ops.Aggregate(
-                new StoreTransaction(), static (copy, op) => copy.Add(op is WriteData w ? w with { Data = w.Data.ToArray() } : op)),
-        },
-        _ => message,
-    };
+            return null;
+        }
+
+        // The primary must not break a tie. Rebuilt shards get their attributes from it, so its damage is the most likely to spread.
+        bool canRepair = Locator.HasEnoughShards(good) && !ScrubMapComparer.IsTied(metadata.Values);
+        return new InconsistentObject(id, canRepair ? good[0] : (PeerId?)null, found?.Version ?? copies.First().Value.Version, errors);
+    }
 
     /// <summary>
     /// Applies the writes that a message from the primary shows to be committed. A write does that in its own transaction.

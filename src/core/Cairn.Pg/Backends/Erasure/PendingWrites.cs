@@ -3,6 +3,7 @@ using System.Globalization;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Log;
 using Cairn.Pg.Storage;
 
@@ -37,7 +38,8 @@ internal sealed class PendingWrites
             ByteReader reader = new(value);
             (Eversion version, ObjectId id) = (PgCodec.ReadEversion(ref reader), PgCodec.ReadObjectId(ref reader));
             ReadOnlySpan<byte> header = reader.ReadBytes();
-            _writes.Add(new Write(version, id, StoreTransactionCodec.Decode(header, value.AsMemory(^reader.Remaining)), 0));
+            StoreTransaction changes = StoreTransactionCodec.Decode(header, value.AsMemory(^reader.Remaining));
+            _writes.Add(new Write(version, id, Owned.Copy(changes), 0));
         }
 
         if (isStored && pg.Environment.Catalog.GetMeta(pg.Id, AppliedKey) is { } applied)
@@ -68,11 +70,17 @@ internal sealed class PendingWrites
             }
             else
             {
-                deferred.Add(op is WriteData borrowed ? borrowed with { Data = borrowed.Data.ToArray() } : op);
+                deferred.Add(op);
             }
         }
 
-        _writes.Add(new Write(entry.Version, entry.Object, isSeparate ? deferred.Add(new RemoveObject(holder)) : deferred, _pg.NowMs));
+        if (isSeparate)
+        {
+            deferred.Add(new RemoveObject(holder));
+        }
+
+        // If the interval ends first, the write outlives the client's request.
+        _writes.Add(new Write(entry.Version, entry.Object, Owned.Copy(deferred), _pg.NowMs));
         transaction.Add(Encode(_writes[^1]));
     }
 
@@ -121,6 +129,7 @@ internal sealed class PendingWrites
     }
 
     /// <summary>The hidden objects have the hashes of their objects, so the store's split moves them along.</summary>
+    [Borrows(Until.InputEnds)]
     public void SplitOut(
         PendingWrites child, Func<ObjectId, bool> belongsToChild, StoreTransaction childTransaction, StoreTransaction parentTransaction)
     {
@@ -134,7 +143,7 @@ internal sealed class PendingWrites
     private int CountOlderThanLog() => _writes.Count(w => w.Version <= _pg.Log.Tail);
 
     private static void Finish(StoreTransaction transaction, Write write, bool isApplied) =>
-        (isApplied ? transaction.Append(write.Changes) : transaction.Add(new RemoveObject(write.Object.PendingId)))
+        (isApplied ? transaction.Append(write.Changes.Value) : transaction.Add(new RemoveObject(write.Object.PendingId)))
         .Add(new RemoveMeta(GetKey(write.Version)));
 
     private static string GetKey(Eversion version) =>
@@ -143,8 +152,8 @@ internal sealed class PendingWrites
     private static SetMeta Encode(Write write)
     {
         (ArrayBufferWriter<byte> header, List<ReadOnlyMemory<byte>> data) = (new(), []);
-        StoreTransactionCodec.Encode(write.Changes, header, data);
-        ArrayBufferWriter<byte> value = new((2 * header.WrittenCount) + (int)write.Changes.DataBytes + 32);
+        StoreTransactionCodec.Encode(write.Changes.Value, header, data);
+        ArrayBufferWriter<byte> value = new((2 * header.WrittenCount) + (int)write.Changes.Value.DataBytes + 32);
         ByteWriter writer = new(value);
         PgCodec.Write(writer, write.Version);
         PgCodec.Write(writer, write.Object);
@@ -153,5 +162,5 @@ internal sealed class PendingWrites
         return new SetMeta(GetKey(write.Version), value.WrittenMemory);
     }
 
-    private sealed record Write(Eversion Version, ObjectId Object, StoreTransaction Changes, long StoredAtMs);
+    private sealed record Write(Eversion Version, ObjectId Object, Owned<StoreTransaction> Changes, long StoredAtMs);
 }

@@ -1,5 +1,6 @@
 using Cairn.Erasure;
 using Cairn.Objects;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Log;
 
 namespace Cairn.Pg.Backends.Erasure;
@@ -41,6 +42,7 @@ internal sealed class ShardGather(
     /// </summary>
     private const long HedgeMs = 100;
 
+    [Borrows(Until.RequestEnds)]
     private readonly List<Read> _reads = [];
     private readonly int[] _wanted = request.Queries.Count > 0
         ? [.. Enumerable.Range(0, backend.DataShards)]

@@ -23,7 +23,7 @@ internal static class ShardMessageCodec
         writer.WriteVarUInt((ulong)entries.Count);
         foreach (ScrubEntry entry in entries)
         {
-            writer.WriteBytes(entry.Signature.Span);
+            writer.WriteBytes(entry.Signature);
         }
     }
 

@@ -1,6 +1,7 @@
 using Cairn.Erasure;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Recovery;
@@ -78,7 +79,9 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
         });
     }
 
+    /// <param name="outline">It has no data, so it can be kept while the shards are read.</param>
     /// <param name="without">A copy that must not be read.</param>
+    [Borrows(Until.InputEnds)]
     public void Fill(Push outline, int shard, PeerId? without, Action<Push?, string> callback)
     {
         ObjectId state = outline.Object.AtSnapshot(outline.CloneInfo?.Snapshot ?? ObjectId.Head);

@@ -1,5 +1,6 @@
 using Cairn.Erasure;
 using Cairn.Objects;
+using Cairn.Pg.Buffers;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Recovery;
@@ -34,6 +35,7 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
     public ulong NextSequence() => ++_sequence;
 
     /// <param name="callback">Not called within this call. The caller must keep the object from being written until then.</param>
+    [Borrows(Until.RequestEnds)]
     public void Gather(GatherRequest request, Action<GatherResult> callback)
     {
         Dictionary<PeerId, string> failures = [];
@@ -68,6 +70,7 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
     }
 
     /// <summary>If too many shards fail, they may do so in different stripes, so each half is then gathered by itself.</summary>
+    [Borrows(Until.RequestEnds)]
     private void GatherInParts(GatherRequest request, Dictionary<PeerId, string> failures, Action<GatherResult> callback)
     {
         ObjectId id = request.State.HeadId;

@@ -38,7 +38,7 @@ internal sealed class ShardServer(PgContext pg)
         IReadOnlyList<DataRange>[] extents = hasVersion ? [.. request.Queries.Select(query => ListExtents(head, query))] : [];
         IReadOnlyList<DataRange> ranges = hasVersion && request.Ranges.Count > 0 ? request.Ranges : [default];
         (byte[]? joined, int left, int next) = (ranges.Count > 1 ? new byte[ranges.Sum(static r => (int)r.Length)] : null, ranges.Count, 0);
-        ReadPurpose purpose = !request.IsRecovery ? ReadPurpose.Client : joined is null ? ReadPurpose.Recovery : ReadPurpose.RecoveryParts;
+        ReadPurpose purpose = request.IsRecovery ? ReadPurpose.Recovery : ReadPurpose.Client;
         foreach (DataRange range in ranges)
         {
             int at = next;

@@ -1,6 +1,7 @@
 using Cairn.Erasure;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Buffers;
 
 namespace Cairn.Pg.Backends.Erasure;
 
@@ -9,6 +10,7 @@ namespace Cairn.Pg.Backends.Erasure;
 /// first for extents, then for the data that its steps read, and last for the old data that the new parity depends on.
 /// </summary>
 /// <param name="head">The object's head, which is the same for all executions.</param>
+[Borrows(Until.RequestEnds)]
 internal sealed class ShardedOp(ErasureBackend backend, ObjectId id, ObjectStat? head, Func<int, Memory<byte>> allocate)
 {
     /// <summary>This bounds the size of a reply if an object has thousands of clones.</summary>
