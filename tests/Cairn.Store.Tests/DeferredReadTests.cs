@@ -45,22 +45,6 @@ public sealed class DeferredReadTests : IDisposable
         await store.DisposeAsync();
     }
 
-    [Fact]
-    public async Task Abandoning_a_buffer_reads_its_deferred_data()
-    {
-        byte[] data = RandomNumberGenerator.GetBytes(Length);
-        ObjectStore store = await _directory.OpenAsync();
-        await store.SubmitAsync(
-            Pg, new StoreTransaction().Add(new CreateCollection()).Add(new WriteData(Id, 0, data)), CancellationToken.None);
-        StoreBuffer buffer = await ReadUntilDeferredAsync(store);
-        ReadOnlyMemory<byte> retained = buffer.Memory;
-        buffer.Abandon();
-        await store.SubmitAsync(Pg, new StoreTransaction().Add(new RemoveObject(Id)), CancellationToken.None);
-        await store.DisposeAsync();
-
-        Assert.Equal(data, retained.ToArray());
-    }
-
     /// <summary>Reads until a read is deferred. Data that is read only once is usually not added to the page cache.</summary>
     private static async Task<StoreBuffer> ReadUntilDeferredAsync(ObjectStore store)
     {

@@ -208,9 +208,9 @@ public sealed class ZeroCopyTests
             Assert.InRange(arrays.Bytes, MiB, 2 * MiB);
         }
 
-        StoreBuffer? abandoned = await store.ReadAsync(Pg, Id, 0, MiB, CancellationToken.None);
-        abandoned!.Abandon();
-        Assert.Equal(0, arrays.Bytes);
+        long pooledBytes = arrays.Bytes;
+        using StoreBuffer? again = await store.ReadAsync(Pg, Id, 0, MiB, CancellationToken.None);
+        Assert.Equal(pooledBytes, arrays.Bytes);
     }
 
     private static ObjectStore CreateStore(FaultStorage storage)

@@ -12,6 +12,4 @@ internal sealed class NetworkBufferPoolAdapter : IReadBufferPool
     public (byte[] Array, int Start) Rent(int length) => PayloadArrayPool.Rent(length);
 
     public void Return(byte[] array) => PayloadArrayPool.Return(array);
-
-    public void Abandon(byte[] array) => PayloadArrayPool.Untrack(array);
 }

@@ -114,7 +114,7 @@ public readonly record struct StoreUsage(long TotalBytes, long UsedBytes, long D
 }
 
 /// <summary>Bytes in a pooled array. The receiver owns the buffer, and must dispose or abandon it exactly once.</summary>
-public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte[]> release, Action<byte[]>? abandon = null) : IDisposable
+public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte[]> release) : IDisposable
 {
     private Action<byte[]>? _release = release;
     private ChecksummedMemory? _checksummed;
@@ -140,16 +140,6 @@ public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte
         {
             _deferred?.Dispose();
             release(array);
-        }
-    }
-
-    /// <summary>Leaves the array to the garbage collector, for cases where it is not known when the bytes are no longer needed.</summary>
-    public void Abandon()
-    {
-        if (Interlocked.Exchange(ref _release, null) is not null)
-        {
-            _deferred?.ReadAndRelease();
-            abandon?.Invoke(array);
         }
     }
 }

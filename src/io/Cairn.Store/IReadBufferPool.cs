@@ -11,7 +11,4 @@ public interface IReadBufferPool
     (byte[] Array, int Start) Rent(int length);
 
     void Return(byte[] array);
-
-    /// <summary>Notifies the pool that the array will not be returned.</summary>
-    void Abandon(byte[] array);
 }

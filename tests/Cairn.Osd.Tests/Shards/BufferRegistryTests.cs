@@ -36,16 +36,6 @@ public sealed class BufferRegistryTests
     }
 
     [Fact]
-    public void An_abandoned_buffer_is_never_returned_to_its_pool()
-    {
-        byte[] array = new byte[8];
-        var owner = new Owner();
-        _buffers.Abandon(_buffers.Register(array, owner));
-        Assert.Equal(0, owner.Disposed);
-        Assert.Equal(0, _buffers.Count);
-    }
-
-    [Fact]
     public void An_older_buffer_is_still_found_after_a_newer_one_is_registered()
     {
         byte[][] arrays = [new byte[8], new byte[8], new byte[8]];

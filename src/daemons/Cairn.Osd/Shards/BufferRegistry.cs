@@ -1,6 +1,4 @@
 using System.Runtime.InteropServices;
-using Cairn.Messaging.DataPlane;
-using Cairn.Store;
 
 namespace Cairn.Osd.Shards;
 
@@ -41,8 +39,7 @@ internal sealed class BufferRegistry
 
     /// <summary>Retains the buffers that contain the slices until the returned object is disposed.</summary>
     /// <param name="slices">The slices. Those that belong to no buffer are ignored.</param>
-    /// <param name="forSend">Whether the slices are sent in a frame.</param>
-    public IDisposable? Retain(IReadOnlyList<ReadOnlyMemory<byte>> slices, bool forSend)
+    public IDisposable? Retain(IReadOnlyList<ReadOnlyMemory<byte>> slices)
     {
         RefCountedBuffer? first = null;
         RefCountedBufferGroup? all = null;
@@ -53,7 +50,6 @@ internal sealed class BufferRegistry
                 continue;
             }
 
-            owner.IsSent |= forSend;
             if (first is null)
             {
                 first = owner;
@@ -79,16 +75,6 @@ internal sealed class BufferRegistry
         }
     }
 
-    /// <summary>Leaves the array to the garbage collector, because it is unknown how long the core will hold slices of it.</summary>
-    public void Abandon(RefCountedBuffer? buffer)
-    {
-        if (buffer is not null)
-        {
-            Remove(buffer);
-            buffer.Abandon();
-        }
-    }
-
     private RefCountedBuffer? Find(byte[] array) => _newest?.Array == array ? _newest : _byArray.GetValueOrDefault(array);
 
     private void Remove(RefCountedBuffer buffer)
@@ -111,9 +97,6 @@ internal sealed class RefCountedBuffer(byte[] array, IDisposable owner) : IDispo
 
     public byte[] Array { get; } = array;
 
-    /// <summary>Whether any frame contains data from this buffer. Accessed only on the shard's thread.</summary>
-    public bool IsSent { get; set; }
-
     public bool TryRetain()
     {
         for (int seen = Volatile.Read(ref _references); seen > 0; seen = Volatile.Read(ref _references))
@@ -125,20 +108,6 @@ internal sealed class RefCountedBuffer(byte[] array, IDisposable owner) : IDispo
         }
 
         return false;
-    }
-
-    /// <summary>Abandons the array: the first reference is never released, so it never returns to its pool.</summary>
-    public void Abandon()
-    {
-        switch (owner)
-        {
-            case PooledBuffer received:
-                received.Abandon();
-                break;
-            case StoreBuffer read:
-                read.Abandon();
-                break;
-        }
     }
 
     public void Dispose()

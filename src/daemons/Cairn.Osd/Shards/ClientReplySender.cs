@@ -28,7 +28,7 @@ internal sealed class ClientReplySender(
         _data.Clear();
         CollectReplyBuffers(reply, _data);
         long bytes = ReplySizeEstimator.GetActualSize(reply);
-        request.Connection.Send(new OsdOpReplyFrame(reply), RetainBudgetUntilSent(request, bytes, buffers.Retain(_data, forSend: true)));
+        request.Connection.Send(new OsdOpReplyFrame(reply), RetainBudgetUntilSent(request, bytes, buffers.Retain(_data)));
         long now = services.Clock.MonotonicUs;
         RecordStats(request, bytes, now - request.ArrivedUs);
         services.SlowOps.Record(request, reply.Status, now, services.Clock);

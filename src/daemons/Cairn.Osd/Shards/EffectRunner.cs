@@ -143,7 +143,7 @@ internal sealed class EffectRunner(
             }
         }
 
-        return buffers.Retain(_data, forSend: false) is { } owners ? new BufferReleasingCommitSink(shard, owners) : shard;
+        return buffers.Retain(_data) is { } owners ? new BufferReleasingCommitSink(shard, owners) : shard;
     }
 
     /// <summary>Notifies a splitting PG when the first transaction of its child is durable.</summary>

@@ -9,6 +9,7 @@ using Cairn.Pg.Messages;
 namespace Cairn.Osd.Shards;
 
 /// <summary>Dispatches messages from other replicas and completed disk reads to PGs, and manages the lifetime of their buffers.</summary>
+/// <remarks>A PG borrows such a buffer for one input. The frames and transactions that use it hold their own references.</remarks>
 internal sealed class MessageDispatcher(
     ShardServices services, Shard shard, PgRegistry<PgHost> pgs, BufferRegistry buffers, ShardSpaceTracker space, DiskScheduler disk)
 {
@@ -50,16 +51,7 @@ internal sealed class MessageDispatcher(
         ReadOnlyMemory<byte>? data = read.Buffer?.Memory;
         RefCountedBuffer? buffer = read.Buffer is null ? null : buffers.Register(data!.Value, read.Buffer);
         shard.HandleInput(host, new DataRead(read.Read.Token, data, read.Error));
-        if (buffer is { IsSent: true } || read.Read.Purpose is ReadPurpose.Scrub or ReadPurpose.RecoveryParts || read.Pg.Shard.IsValid)
-        {
-            // The buffer is now in a frame, or was needed only for a checksum or a copy. (An operation that both reads and writes is
-            // different: its reply is sent when the write is durable.)
-            buffers.Unregister(buffer);
-        }
-        else
-        {
-            buffers.Abandon(buffer);
-        }
+        buffers.Unregister(buffer);
     }
 
     private void Dispatch(PeerMessageWorkItem work, PgHost host)
@@ -85,19 +77,7 @@ internal sealed class MessageDispatcher(
             shard.Tracer.EndSpanOnCommit(work.Span, host.Group.Id, host.LastToken);
         }
 
-        if (host.LastToken != before && buffer is not null)
-        {
-            host.RetainUntilDurable(host.LastToken, buffer);
-        }
-        else if (message.Pg.Shard.IsValid && message is not (RepOp or Push))
-        {
-            buffers.Unregister(buffer); // The data of a shard read is always copied.
-        }
-        else
-        {
-            // The PG did not store the message, but may have queued it for later. This is rare.
-            buffers.Abandon(buffer);
-        }
+        buffers.Unregister(buffer);
     }
 
     /// <summary>

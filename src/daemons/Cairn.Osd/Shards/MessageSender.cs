@@ -31,7 +31,7 @@ internal sealed class MessageSender(ShardServices services, BufferRegistry buffe
             Details = _last.Details,
             Trace = tracer.GetTraceParent(message),
         };
-        services.Peers.Send(to, frame, buffers.Retain(_last.Data, forSend: true));
+        services.Peers.Send(to, frame, buffers.Retain(_last.Data));
     }
 
     /// <summary>

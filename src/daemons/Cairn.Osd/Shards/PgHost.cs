@@ -6,10 +6,9 @@ using Cairn.Pg.Hosting;
 
 namespace Cairn.Osd.Shards;
 
-/// <summary>A PG in its shard, with the buffers that its in-flight work needs.</summary>
+/// <summary>A PG in its shard, with the shard's state for it.</summary>
 internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
 {
-    private readonly Queue<(ulong Token, RefCountedBuffer Buffer)> _retainedBuffers = new();
     private ConditionalWeakTable<IFrameSink, BackoffTracker>? _backoffs;
 
     /// <summary>The token of the last transaction that was submitted to the store.</summary>
@@ -48,17 +47,4 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
 
     private BackoffTracker GetBackoffTracker(ClientRequest request) =>
         (_backoffs ??= []).GetValue(request.Connection, static _ => new BackoffTracker());
-
-    /// <summary>Retains a buffer until the transaction with this token is durable.</summary>
-    public void RetainUntilDurable(ulong token, RefCountedBuffer buffer) => _retainedBuffers.Enqueue((token, buffer));
-
-    /// <summary>Releases the buffers retained for transactions up to this token.</summary>
-    public void OnDurable(ulong token, BufferRegistry buffers)
-    {
-        while (_retainedBuffers.TryPeek(out (ulong Token, RefCountedBuffer Buffer) retained) && retained.Token <= token)
-        {
-            _retainedBuffers.Dequeue();
-            buffers.Unregister(retained.Buffer);
-        }
-    }
 }

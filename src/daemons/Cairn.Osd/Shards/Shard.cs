@@ -269,7 +269,6 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
                 if (_pgs.Find(committed.Pg) is { } persisted)
                 {
                     HandleInput(persisted, new Persisted(committed.Token));
-                    persisted.OnDurable(committed.Token, _buffers);
                 }
 
                 break;

@@ -110,15 +110,6 @@ public sealed class PooledBuffer : IDisposable
         return this;
     }
 
-    /// <summary>
-    /// Releases the array to the garbage collector and stops accounting for it. Use this when the lifetime of the bytes is unknown.
-    /// </summary>
-    public void Abandon()
-    {
-        BufferPool.Shared.Untrack(_array);
-        _share?.Release(_reservedBytes, _pendingBytes);
-    }
-
     public void Dispose()
     {
         if (_array.Length == 0 && _share is null)

@@ -26,20 +26,5 @@ internal sealed class DeferredRead(IReadOnlyList<FileRange> ranges, Action read,
         }
     }
 
-    /// <summary>Reads the data and releases its location on disk, which may then be overwritten.</summary>
-    public void ReadAndRelease()
-    {
-        try
-        {
-            Read();
-        }
-        catch (IOException)
-        {
-            // Code that uses the bytes later gets the error then.
-        }
-
-        Dispose();
-    }
-
     public void Dispose() => release();
 }

@@ -231,7 +231,7 @@ internal sealed class ObjectReader
 
         (byte[] array, int start) = _engine.ReadBufferPool.Rent(count);
         return (
-            new StoreBuffer(array, start, count, _engine.ReadBufferPool.Return, _engine.ReadBufferPool.Abandon),
+            new StoreBuffer(array, start, count, _engine.ReadBufferPool.Return),
             array.AsMemory(start, array.Length - IBlockFile.BlockSize));
     }
 

@@ -63,14 +63,6 @@ internal sealed class ReadBufferPool(long maxBytes) : IReadBufferPool
         }
     }
 
-    public void Abandon(byte[] array)
-    {
-        lock (_lock)
-        {
-            _bytes -= array.Length;
-        }
-    }
-
     // Evict other sizes first, so that unused sizes do not crowd out those in use.
     private byte[]? EvictIdle(int preferredSizeLog)
     {
