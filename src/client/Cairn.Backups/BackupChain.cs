@@ -1,6 +1,8 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
+using System.Text;
 using System.Text.RegularExpressions;
 using Cairn.Backups.Format;
 using Cairn.Backups.Stores;
@@ -12,6 +14,10 @@ namespace Cairn.Backups;
 /// The target needs no locks or conditional writes, because names are never reused. A writer lists what it builds on in its start record,
 /// and only then reads that. The collector reads the records after it has chosen its candidates. So either the collector sees the new
 /// references, or the writer sees the removal.
+/// <para>
+/// A listing does not prove that a backup has been removed. Writers therefore keep the names in an inventory, and every record that the
+/// listing omits is requested by its name. A removal does not update the inventory, because it must work when the target is full.
+/// </para>
 /// </remarks>
 internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec codec, string id)
 {
@@ -23,8 +29,11 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
 
     private const string Start = ".start";
     private const string End = ".manifest";
+    private const string Inventory = "inventory";
 
     private string Records => $"backups/{id}";
+
+    private string InventoryPath => $"{Records}/{Inventory}";
 
     public static bool IsBackupId(string text) => IdPattern().IsMatch(text);
 
@@ -41,7 +50,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// <summary>Lists the backups, oldest first, including those of which only the manifest remains.</summary>
     public async Task<BackupInfo[]> ListAsync(CancellationToken token)
     {
-        List<string> records = await store.ListAsync(Records, token);
+        RecordListing listing = await ListRecordsAsync(token);
+        List<string> records = [.. listing.All];
         HashSet<string> files = [.. records];
         BackupInfo?[] backups = [.. GetNames(records).Select(name => new BackupInfo($"{id}-{name}", false))];
         await Parallel.ForAsync(0, backups.Length, InParallel(token), async (i, limit) =>
@@ -64,8 +74,15 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public async Task<bool> ExistsAsync(string name, CancellationToken token) =>
         await store.ReadAsync($"{Records}/{name}{Start}", token) is not null;
 
-    public async Task<(BackupInfo Backup, int Bytes)> StartAsync(string name, StartRecord record, CancellationToken token) =>
-        (new($"{id}-{name}", false) { Record = record }, await WriteAsync($"{Records}/{name}{Start}", record.ToByteArray(), token));
+    /// <summary>Writes a backup's start record, and replaces the inventory with the names of the backups that exist now.</summary>
+    public async Task<(BackupInfo Backup, int Bytes)> StartAsync(string name, StartRecord record, CancellationToken token)
+    {
+        RecordListing listing = await ListRecordsAsync(token);
+        byte[] inventory = Encoding.ASCII.GetBytes(string.Join('\n', GetNames(listing.All).Append(name)));
+        int bytes = await WriteAsync($"{Records}/{name}{Start}", record.ToByteArray(), token);
+        bytes += await WriteAsync(InventoryPath, inventory, token);
+        return (new BackupInfo($"{id}-{name}", IsComplete: false) { Record = record }, bytes);
+    }
 
     public Task<int> WriteManifestAsync(string name, IEnumerable<SegmentObjects> segments, CancellationToken token) =>
         WriteAsync($"{Records}/{name}{End}", SegmentObjects.Encode(segments).ToByteArray(), token);
@@ -116,7 +133,9 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public async Task<string?> CollectAsync(CancellationToken token)
     {
         List<string> candidates = await store.ListAsync($"data/{id}", token);
-        (List<string> records, Marks marks) = await MarkStableAsync(token);
+        (RecordListing listing, Marks marks) = await MarkStableAsync(token);
+        List<string> records = listing.Listed;
+        bool hasBackups = GetNames(records).Any();
         if (marks.Orphan is { } orphan)
         {
             bool isNewest = !records.Any(file => Path.GetExtension(file) == End && string.CompareOrdinal(file, orphan) > 0);
@@ -130,35 +149,131 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             string[] needed =
                 [.. marks.Objects.GetValueOrDefault(owner, []).Select(static o => $"{o.Segment}.{(o.Pack < 0 ? "index" : o.Pack)}")];
             missing ??= needed.FirstOrDefault(file => !files.Contains(file)) is { } lost ? $"{GetDataDirectory(owner)}/{lost}" : null;
-            await DeleteDataAsync(owner, marks.Owners.Contains(owner) ? [] : files.Except(needed), token);
+            if (marks.Owners.Contains(owner))
+            {
+                continue;
+            }
+
+            // A target that shows neither a record nor an inventory may be failing to show anything.
+            if (!hasBackups && listing.Inventory == InventoryState.Absent && files.Any(static file => DataPattern().IsMatch(file)))
+            {
+                throw new BackupException(
+                    ErrorCode.NotFound,
+                    $"cannot free space: the target shows no remaining backup of this volume, but has no {InventoryPath} to confirm that "
+                    + $"(release 0.1 wrote none); if you have removed the last backup, delete data/{id} in the target");
+            }
+
+            await DeleteDataAsync(owner, files.Except(needed), token);
         }
 
-        // Another collector may have deleted what was needed by a backup that it has removed.
-        return missing is not null && records.SequenceEqual(await store.ListAsync(Records, token)) ? missing : null;
+        if (hasBackups && missing is null)
+        {
+            return null;
+        }
+
+        // Another collector may have deleted what was needed by a backup that it has removed, or a new backup may need the inventory.
+        List<string> current = await store.ListAsync(Records, token);
+        if (!records.SequenceEqual(current))
+        {
+            return null;
+        }
+
+        if (!hasBackups && listing.Inventory == InventoryState.Intact)
+        {
+            await store.DeleteAsync(InventoryPath, token);
+        }
+
+        return missing;
     }
 
     private static BackupException CreateDamage(string path, string problem) => new(ErrorCode.DataCorrupt, $"{path} {problem}");
 
-    /// <summary>A listing is not atomic, so a single one could miss both a backup that is being removed and its new successor.</summary>
-    private async Task<(List<string> Records, Marks Marks)> MarkStableAsync(CancellationToken token)
+    /// <summary>Lists the records, and tries to read those that are expected but not listed.</summary>
+    private async Task<RecordListing> ListRecordsAsync(CancellationToken token)
     {
-        for (List<string> records = await store.ListAsync(Records, token), after; ; records = after)
+        List<string> listed = await store.ListAsync(Records, token);
+        byte[]? stored = await store.ReadAsync(InventoryPath, token);
+        byte[]? inventory = stored is null ? null : codec.TryDecode(InventoryPath, stored, MaxManifestBytes);
+        if (inventory is not null)
         {
-            (Marks? marks, BackupException? damage) = (null, null);
+            string[] names = Encoding.ASCII.GetString(inventory).Split('\n');
+            return new RecordListing(listed, await FindUnlistedAsync(names, listed, token), InventoryState.Intact);
+        }
+
+        // Without an inventory, the data directories still reveal every backup that has stored something.
+        List<string> owners = await store.ListAsync($"data/{id}", token);
+        InventoryState state = stored is null && !listed.Contains(Inventory) ? InventoryState.Absent : InventoryState.Damaged;
+        return new RecordListing(listed, await FindUnlistedAsync(owners, listed, token), state);
+    }
+
+    private async Task<List<string>> FindUnlistedAsync(IEnumerable<string> names, List<string> listed, CancellationToken token)
+    {
+        IEnumerable<string> expected = names.Where(name => IsBackupId($"{id}-{name}")).Union(GetNames(listed))
+            .SelectMany(static name => new[] { name + Start, name + End });
+        ConcurrentQueue<string> found = [];
+        await Parallel.ForEachAsync(expected.Except(listed), InParallel(token), async (file, limit) =>
+        {
+            byte[]? content = await store.ReadAsync($"{Records}/{file}", limit);
+            if (content is not null)
+            {
+                found.Enqueue(file);
+            }
+        });
+        return [.. found];
+    }
+
+    /// <summary>A listing is not atomic, so a single one could miss both a backup that is being removed and its new successor.</summary>
+    private async Task<(RecordListing Listing, Marks Marks)> MarkStableAsync(CancellationToken token)
+    {
+        while (true)
+        {
+            RecordListing listing = await ListRecordsAsync(token);
+            Marks? marks = null;
+            BackupException? damage = null;
             try
             {
-                marks = await MarkAsync(records, token);
+                marks = await MarkAsync(listing.Listed, token);
             }
             catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
             {
                 damage = e;
             }
 
-            if (records.SequenceEqual(after = await store.ListAsync(Records, token)))
+            List<string> after = await store.ListAsync(Records, token);
+            if (!listing.Listed.SequenceEqual(after))
             {
-                return damage is null ? (records, marks!) : throw new BackupException(
+                continue;
+            }
+
+            RequireComplete(listing);
+            if (damage is not null)
+            {
+                throw new BackupException(
                     damage.Code, $"cannot free space: {damage.Message}; remove that backup with 'cairn backup rm'", damage);
             }
+
+            return (listing, marks!);
+        }
+    }
+
+    /// <summary>A listing that omits one file may omit others, so nothing may be deleted because of it.</summary>
+    private void RequireComplete(RecordListing listing)
+    {
+        if (listing.Inventory == InventoryState.Damaged)
+        {
+            throw new BackupException(
+                ErrorCode.DataCorrupt,
+                $"cannot free space: {InventoryPath} is corrupt; create a backup, which replaces that file, or delete the file");
+        }
+
+        bool omitsInventory = listing.Inventory == InventoryState.Intact && !listing.Listed.Contains(Inventory);
+        string? omitted = omitsInventory ? Inventory : listing.Unlisted.FirstOrDefault();
+        if (omitted is not null)
+        {
+            throw new BackupException(
+                ErrorCode.IoError,
+                $"cannot free space: the target's listing omits {Records}/{omitted}, which exists; no data was deleted. "
+                + "Check the target, and try again");
         }
     }
 

@@ -9,7 +9,7 @@ namespace Cairn.Backups;
 /// <remarks>A method throws <see cref="BackupException"/> if the target is unreachable, or an object that it needs is damaged.</remarks>
 public sealed class BackupRepository : IDisposable
 {
-    private const string Header = "cairn-backups";
+    internal const string Header = "cairn-backups";
 
     private readonly IBackupStore _store;
     private readonly BackupObjectCodec _codec;

@@ -75,7 +75,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         return new(ErrorCode.ConcurrentChange, "the backup, or the one that it builds on, was removed before it was complete; try again");
     }
 
-    /// <summary>Writes succeed even while a directory is briefly unmounted.</summary>
+    /// <summary>A target can lose a write that it has acknowledged.</summary>
     private async Task RequireStoredAsync(string name, CancellationToken token)
     {
         string? lost = _segments.Values.Where(s => s.Owner == name && s.Packs.Length > 0)

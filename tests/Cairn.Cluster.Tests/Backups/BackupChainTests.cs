@@ -173,7 +173,8 @@ public sealed class BackupChainTests(BackupFixture cluster) : IAsyncLifetime
         await WriteAsync(writes: 1);
         await BackUpAsync();
         BackupInfo[] backups = await CheckAsync();
-        foreach (((string path, byte[] original), bool isMissing) in _objects.ToArray().SelectMany(o => new[] { (o, true), (o, false) }))
+        KeyValuePair<string, byte[]>[] needed = [.. _objects.Where(static o => Path.GetFileName(o.Key) != "inventory")];
+        foreach (((string path, byte[] original), bool isMissing) in needed.SelectMany(o => new[] { (o, true), (o, false) }))
         {
             _objects[path] = [.. original[..^20], (byte)~original[^20], .. original[^19..]];
             _ = isMissing && _objects.TryRemove(path, out _);
@@ -304,7 +305,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IAsyncLifetime
         int requests = 0;
         await BackUpAsync(_ => Task.FromResult(Interlocked.Increment(ref requests)));
 
-        Assert.InRange(requests, 1, 20);
+        Assert.InRange(requests, 1, 25);
         await CheckAsync();
     }
 
@@ -386,6 +387,6 @@ public sealed class BackupChainTests(BackupFixture cluster) : IAsyncLifetime
             }
         }
 
-        Assert.Equal((2 * backups.Length) + needed.Count, _objects.Count);
+        Assert.Equal((2 * backups.Length) + needed.Count, _objects.Keys.Count(static path => Path.GetFileName(path) != "inventory"));
     }
 }

@@ -18,8 +18,16 @@ internal sealed class MemoryBackupStore(ConcurrentDictionary<string, byte[]> obj
 
     public Task<byte[]?> ReadAsync(string path, CancellationToken token) => RunAsync(() => objects.GetValueOrDefault(path)?.ToArray());
 
-    public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token) =>
-        RunAsync(() => objects.TryAdd(path, [.. content]) ? 0 : throw new InvalidOperationException($"{path} was overwritten"));
+    public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token) => RunAsync(() =>
+    {
+        if (objects.ContainsKey(path) && Path.GetFileName(path) != "inventory")
+        {
+            throw new InvalidOperationException($"{path} was overwritten");
+        }
+
+        objects[path] = [.. content];
+        return 0;
+    });
 
     public Task DeleteAsync(string path, CancellationToken token) => RunAsync(() => objects.TryRemove(path, out _));
 

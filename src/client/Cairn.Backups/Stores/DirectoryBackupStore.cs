@@ -10,18 +10,23 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
     private const int InvalidArgument = 22;
 
+    /// <summary>Whether the header has been seen. A directory that is being prepared has none yet.</summary>
+    private volatile bool _isPrepared;
+
     public Task<byte[]?> ReadAsync(string path, CancellationToken token) => RunAsync<byte[]?>("read", path, token, file =>
     {
         try
         {
             // A FIFO has no length, and opening it would block.
-            if (new FileInfo(file) is not { Length: > 0 and <= IBackupStore.MaxObjectBytes and var length, LinkTarget: null })
+            if (new FileInfo(file) is not { Length: > 0 and <= IBackupStore.MaxObjectBytes, LinkTarget: null })
             {
                 return [];
             }
 
             using FileStream input = new(file, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete, bufferSize: 0);
-            byte[] content = new byte[length];
+
+            // The file may have been replaced since its length was checked.
+            byte[] content = new byte[Math.Min(input.Length, IBackupStore.MaxObjectBytes)];
             input.ReadExactly(content);
             return content;
         }
@@ -107,12 +112,31 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
             : throw new IOException($"cannot sync {directory}: {Marshal.GetLastPInvokeErrorMessage()}");
     }
 
+    /// <summary>An empty mount point would otherwise look like a target without backups, and accept writes.</summary>
+    private void RequireMounted()
+    {
+        if (File.Exists(Path.Combine(root, BackupRepository.Header)))
+        {
+            _isPrepared = true;
+        }
+        else if (_isPrepared)
+        {
+            throw new IOException($"the file '{BackupRepository.Header}' has disappeared; check that the directory is mounted");
+        }
+    }
+
     private Task<T> RunAsync<T>(string verb, string path, CancellationToken token, Func<string, T> work) => Task.Run(
         () =>
         {
             try
             {
-                return FileOwnership.RunAsOwner(root, () => work(Path.Combine(root, path)));
+                return FileOwnership.RunAsOwner(root, () =>
+                {
+                    RequireMounted();
+                    T result = work(Path.Combine(root, path));
+                    RequireMounted();
+                    return result;
+                });
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {

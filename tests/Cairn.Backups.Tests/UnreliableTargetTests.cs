@@ -1,0 +1,237 @@
+using System.Collections.Concurrent;
+using System.Text.RegularExpressions;
+using Cairn.Backups.Stores;
+
+namespace Cairn.Backups.Tests;
+
+/// <summary>Removes backups while the target does not show everything that it has.</summary>
+public sealed class UnreliableTargetTests : IDisposable
+{
+    private const string ChainId = "0123456789abcdef";
+    private const string Inventory = $"backups/{ChainId}/inventory";
+
+    private readonly UnreliableStore _store = new();
+    private readonly BackupRepository _repository;
+
+    public UnreliableTargetTests() => _repository = new(_store, new BackupObjectCodec(null));
+
+    private BackupChain Chain => _repository.GetChain(ChainId);
+
+    public void Dispose() => _repository.Dispose();
+
+    [Theory]
+    [InlineData("/0000000[23]-")]
+    [InlineData("/0000000[23]-|inventory")]
+    [InlineData("^backups/")]
+    [InlineData(@"\.manifest")]
+    public async Task An_incomplete_listing_deletes_no_data_and_is_reported(string hidden)
+    {
+        await CreateBackupsOfAnIdleVolumeAsync();
+        _store.Unlisted = hidden;
+
+        Exception? failure = await Record.ExceptionAsync(() => RemoveAsync(1));
+
+        _store.Unlisted = null;
+        await AssertRestorableAsync(2, 3);
+        ErrorAssert.Is(ErrorCode.IoError, Assert.IsType<BackupException>(failure), "listing");
+        await RemoveAsync(2, 3);
+        Assert.Empty(_store.Objects);
+    }
+
+    [Fact]
+    public async Task A_target_that_appears_empty_during_any_range_of_requests_loses_no_data()
+    {
+        await CreateBackupsOfAnIdleVolumeAsync();
+        KeyValuePair<string, byte[]>[] original = _store.Objects.ToArray();
+        _store.Requests = 0;
+        await RemoveAsync(1);
+        int requests = _store.Requests;
+        for (int first = 1; first <= requests; first++)
+        {
+            for (int last = first; last <= requests + 5; last++)
+            {
+                _store.Objects = new(original);
+                _store.Requests = 0;
+                _store.IsEmptyAt = request => request >= first && request <= last;
+
+                Exception? failure = await Record.ExceptionAsync(() => RemoveAsync(1));
+
+                Assert.True(failure is null or BackupException, $"{failure}");
+                _store.IsEmptyAt = static _ => false;
+                await AssertRestorableAsync(2, 3);
+            }
+        }
+    }
+
+    /// <summary>The next backup would remove it as an abandoned attempt.</summary>
+    [Fact]
+    public async Task A_backup_whose_manifest_is_not_listed_is_not_taken_for_unfinished()
+    {
+        await CreateBackupsOfAnIdleVolumeAsync();
+        _store.Unlisted = @"\.manifest";
+
+        BackupInfo[] backups = await Chain.ListAsync(default);
+
+        Assert.Equal(3, backups.Count(static backup => backup.IsComplete));
+    }
+
+    [Fact]
+    public async Task A_new_backup_keeps_an_unlisted_one_in_the_inventory()
+    {
+        await CreateBackupsOfAnIdleVolumeAsync();
+        _store.Unlisted = "/00000002-";
+        await CreateAsync(4, owner: 4);
+
+        await Record.ExceptionAsync(() => RemoveAsync(1, 3));
+
+        _store.Unlisted = null;
+        await AssertRestorableAsync(2, 4);
+    }
+
+    [Theory]
+    [InlineData("^backups/.*/0000000[234]-")]
+    [InlineData("/0000000[234]-")]
+    [InlineData("^backups/.*/00000004-")]
+    public async Task Backups_of_release_0_1_survive_an_incomplete_listing_and_their_space_can_be_freed(string hidden)
+    {
+        await CreateBackupsOfAnIdleVolumeAsync();
+        await CreateAsync(4, owner: 4);
+        _store.Objects.TryRemove(Inventory, out _);
+        _store.Unlisted = hidden;
+
+        await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1));
+
+        _store.Unlisted = null;
+        await AssertRestorableAsync(2, 3, 4);
+        await RemoveAsync(2, 3);
+        Assert.All(_store.Objects.Keys, static path => Assert.Contains(GetName(4), path, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_corrupt_inventory_blocks_only_the_freeing_of_space_until_the_next_backup()
+    {
+        await CreateAsync(1, owner: 1);
+        await CreateAsync(2, owner: 2);
+        _store.Objects[Inventory] = [1, 2, 3];
+
+        ErrorAssert.Is(ErrorCode.DataCorrupt, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), Inventory);
+
+        await AssertRestorableAsync(2);
+        await CreateAsync(3, owner: 2);
+        await RemoveAsync(2, 3);
+        Assert.Empty(_store.Objects);
+    }
+
+    [Fact]
+    public async Task An_unmounted_directory_is_an_error_instead_of_an_empty_target()
+    {
+        DirectoryInfo root = Directory.CreateTempSubdirectory("cairn-backups-");
+        try
+        {
+            string mountPoint = root.CreateSubdirectory("mnt").FullName;
+            using BackupRepository repository = await BackupRepository.OpenAsync(new(mountPoint), TimeProvider.System, create: true);
+            BackupChain chain = repository.GetChain(ChainId);
+            Directory.Move(mountPoint, Path.Combine(root.FullName, "disk"));
+            Directory.CreateDirectory(mountPoint);
+
+            await Assert.ThrowsAsync<BackupException>(() => chain.ListDataAsync(GetName(1), default));
+            await Assert.ThrowsAsync<BackupException>(() => chain.ExistsAsync(GetName(1), default));
+            await Assert.ThrowsAsync<BackupException>(() => chain.RemoveAsync(GetName(1), default));
+            await Assert.ThrowsAsync<BackupException>(() => chain.WriteManifestAsync(GetName(1), [], default));
+            Assert.Empty(Directory.GetFileSystemEntries(mountPoint));
+        }
+        finally
+        {
+            root.Delete(recursive: true);
+        }
+    }
+
+    private static string GetName(int number) => $"{number:d8}-abcdef01";
+
+    private static string[] GetIds(int[] numbers) => [.. numbers.Select(static number => $"{ChainId}-{GetName(number)}")];
+
+    private Task RemoveAsync(params int[] numbers) => _repository.RemoveAsync(GetIds(numbers));
+
+    /// <summary>The later backups have no data of their own that would reveal them.</summary>
+    private async Task CreateBackupsOfAnIdleVolumeAsync()
+    {
+        await CreateAsync(1, owner: 1);
+        await CreateAsync(2, owner: 1);
+        await CreateAsync(3, owner: 1);
+    }
+
+    /// <param name="owner">The backup that stores the volume's only block.</param>
+    private async Task CreateAsync(int number, int owner)
+    {
+        string name = GetName(number);
+        StartRecord start = new() { Size = SegmentMap.BlockBytes, Parent = number == owner ? "" : GetName(number - 1) };
+        await Chain.StartAsync(name, start, default);
+        SegmentMap map = new(new SegmentIndex());
+        map.Add(new() { Owner = GetName(owner), Blocks = 1 }, [0]);
+        SegmentIndex index = map.ToIndex();
+        if (number == owner)
+        {
+            Func<CancellationToken, Task<int>> upload = Chain.EncodePack(name, segment: 0, number: 0, new byte[SegmentMap.BlockBytes]);
+            await upload(default);
+            await Chain.WriteIndexAsync(name, segment: 0, index, default);
+        }
+
+        await Chain.WriteManifestAsync(name, [SegmentObjects.From(0, GetName(owner), index)], default);
+    }
+
+    private async Task AssertRestorableAsync(params int[] numbers)
+    {
+        await foreach (BackupVerification result in _repository.VerifyAsync(GetIds(numbers)))
+        {
+            Assert.Equal("", result.Problem);
+        }
+    }
+
+    private sealed class UnreliableStore : IBackupStore
+    {
+        public int Requests;
+
+        public ConcurrentDictionary<string, byte[]> Objects { get; set; } = new();
+
+        /// <summary>A pattern for the paths that listings omit, although they can be read.</summary>
+        public string? Unlisted { get; set; }
+
+        /// <summary>Selects the requests, by number, that see an empty target.</summary>
+        public Func<int, bool> IsEmptyAt { get; set; } = static _ => false;
+
+        public Task<byte[]?> ReadAsync(string path, CancellationToken token) =>
+            Task.FromResult(StartRequest().GetValueOrDefault(path)?.ToArray());
+
+        public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token)
+        {
+            StartRequest()[path] = [.. content];
+            return Task.CompletedTask;
+        }
+
+        public Task DeleteAsync(string path, CancellationToken token)
+        {
+            StartRequest().TryRemove(path, out _);
+            return Task.CompletedTask;
+        }
+
+        public Task<List<string>> ListAsync(string path, CancellationToken token)
+        {
+            IEnumerable<string> names = StartRequest().Keys
+                .Where(key => key.StartsWith($"{path}/", StringComparison.Ordinal))
+                .Where(key => Unlisted is null || !Regex.IsMatch(key, Unlisted))
+                .Select(key => key[(path.Length + 1)..].Split('/')[0]);
+            return Task.FromResult(names.Distinct().Order(StringComparer.Ordinal).ToList());
+        }
+
+        public void Dispose()
+        {
+            // Nothing stays open.
+        }
+
+        private ConcurrentDictionary<string, byte[]> StartRequest()
+        {
+            int request = Interlocked.Increment(ref Requests);
+            return IsEmptyAt(request) ? new() : Objects;
+        }
+    }
+}
