@@ -138,6 +138,11 @@ internal static class BucketApi
             rule.SetElementValue("ID", Guid.NewGuid());
         }
 
+        if (name == "policy")
+        {
+            new BucketPolicy(Encoding.UTF8.GetString(document)).RequireApplicableConditions();
+        }
+
         // Otherwise the first upload would be the one to find out that the key cannot be stored.
         await (name == "encryption" ? call.Gateway.MasterKeys.GetCurrentAsync(call.View, call.Token) : Task.CompletedTask);
         await UpdateAsync(call, bucket =>

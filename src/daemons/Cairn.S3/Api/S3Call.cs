@@ -305,6 +305,9 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
             "s3:versionid" => versionId,
             "s3:existingobjecttag" => version?.Tags.FirstOrDefault(tag => tag.Name == parts[1])?.Value,
             "s3:requestobjecttag" => Array.Find(NewTags, tag => tag.Name == parts[1])?.Value,
+
+            // A copy supplies its source itself. A POST form can have a field with this name, but never copies.
+            "s3:x-amz-copy-source" => null,
             _ => request[name.HasPrefix("s3:object-lock-") ? $"x-amz-{name[3..]}" : name[3..]],
         };
         return name == "s3:requestobjecttagkeys" ? [.. NewTags.Select(static tag => tag.Name)] : value is null ? [] : [value];

@@ -68,6 +68,23 @@ internal sealed class BucketPolicy
         return applying.Length == 0 ? null : applying.All(static s => s.IsAllow);
     }
 
+    /// <summary>Refuses a condition whose key none of its statement's actions has, because that could silently disable a Deny.</summary>
+    /// <remarks>Only a new policy is checked. One that release 0.1 has stored must still be evaluated.</remarks>
+    public void RequireApplicableConditions()
+    {
+        foreach (Statement statement in _statements)
+        {
+            string[] actions =
+                Array.FindAll(KnownActions, known => statement.Actions.Matches(pattern => IsLike(known, pattern, ignoreCase: true)));
+            foreach (PolicyCondition condition in statement.Conditions)
+            {
+                Require(
+                    actions.Any(action => condition.AppliesTo(action["s3:".Length..])), MalformedPolicy,
+                    $"The condition key {condition.Key} does not apply to any action in its statement.");
+            }
+        }
+    }
+
     private static JsonElement Allow(JsonElement element, params string[] names) =>
         element.EnumerateObject().Select(static p => p.Name).Except(names).FirstOrDefault() is { } unknown
             ? throw new S3Exception(MalformedPolicy, $"The element {unknown} is not supported.")

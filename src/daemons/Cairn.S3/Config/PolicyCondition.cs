@@ -7,14 +7,7 @@ namespace Cairn.S3.Config;
 /// <remarks>Source: IAM User Guide, "IAM JSON policy elements: Condition operators".</remarks>
 internal sealed class PolicyCondition
 {
-    private static readonly string[] KnownKeys =
-    [
-        "aws:currenttime", "aws:epochtime", "aws:referer", "aws:securetransport", "aws:sourceip", "aws:useragent", "aws:userid",
-        "aws:username", "s3:delimiter", "s3:existingobjecttag/*", "s3:if-match", "s3:if-none-match", "s3:max-keys",
-        "s3:object-lock-legal-hold", "s3:object-lock-mode", "s3:object-lock-retain-until-date", "s3:prefix", "s3:requestobjecttag/*",
-        "s3:requestobjecttagkeys", "s3:versionid", "s3:x-amz-*",
-    ];
-
+    private readonly string[] _actions;
     private readonly string _key;
     private readonly string _operator;
     private readonly string[] _values;
@@ -31,13 +24,14 @@ internal sealed class PolicyCondition
         _operator = parts[^1][..^(_ifExists ? "IfExists".Length : 0)].Replace("Not", "", StringComparison.Ordinal);
 
         // A key that is never set would silently disable a Deny.
-        Require(KnownKeys.Any(known => IsLike(key, known, ignoreCase: true)), MalformedPolicy,
-            $"The condition key {key} is not supported.");
+        _actions = ConditionKeys.FindActions(key) ?? throw new S3Exception(MalformedPolicy, $"The condition key {key} is not supported.");
         Require(
             _quantifier is "" or "ForAnyValue" or "ForAllValues" && values.Length > 0
                 && values.All(value => Compare(value, value, "") is not null),
             MalformedPolicy, $"The operator {name} is not supported, or a value is invalid for it.");
     }
+
+    public string Key => _key;
 
     public bool NeedsExistingObject => _key.StartsWith("s3:ExistingObjectTag/", StringComparison.OrdinalIgnoreCase);
 
@@ -54,9 +48,12 @@ internal sealed class PolicyCondition
         .Replace("${aws:username}", user ?? "\0", StringComparison.OrdinalIgnoreCase)
         .Replace("${aws:userid}", user ?? "\0", StringComparison.OrdinalIgnoreCase);
 
+    /// <summary>Whether an action, such as GetObject, has this condition's key.</summary>
+    public bool AppliesTo(string action) => _actions is ["*"] || _actions.Contains(action);
+
     public bool Holds(PolicyRequest request)
     {
-        string[] actual = request.GetValues(_key);
+        string[] actual = AppliesTo(request.Action) ? request.GetValues(_key) : [];
         bool Matches(string value) => _values.Any(expected => Compare(value, expected, request.User) == true) != _isNegated;
         return _operator == "Null" ? Matches(actual.Length == 0 ? "true" : "false")
             : actual.Length == 0 ? _ifExists || _quantifier == "ForAllValues" || (_isNegated && _quantifier == "")
