@@ -36,6 +36,11 @@ internal sealed class PayloadVerifier : IDisposable
         Require(request["content-md5"] is null || _md5 is { Length: 16 }, InvalidDigest, "Content-MD5 is not the Base64 of 16 bytes.");
 
         (string? sent, _checksum) = hasChecksum ? S3Checksum.FindHeader(request) : default;
+        if (sent is not null && S3Checksum.HasPlaceholder(request, sent))
+        {
+            _checksum = null;
+        }
+
         Require(sent is null || trailer is null, InvalidRequest, "A request can have only one checksum.");
         sent ??= S3Checksum.ParseAlgorithm(trailer?[S3Checksum.HeaderPrefix.Length..]);
         string? announced = hasChecksum ? S3Checksum.ParseAlgorithm(request["x-amz-sdk-checksum-algorithm"]) : null;

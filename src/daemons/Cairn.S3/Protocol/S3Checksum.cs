@@ -52,6 +52,21 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
             _ => throw new S3Exception(InvalidRequest, "A request can have only one checksum."),
         };
 
+    /// <summary>
+    /// Whether an SDK has computed the checksum in a presigned URL without having the body. The AWS SDK for JavaScript does that by
+    /// default, and the result is the checksum of an empty body.
+    /// </summary>
+    public static bool HasPlaceholder(S3Request request, string algorithm)
+    {
+        if (request.GetQuery("X-Amz-Signature") is null || request.GetQuery("x-amz-sdk-checksum-algorithm") is null)
+        {
+            return false;
+        }
+
+        using S3Checksum empty = new(algorithm);
+        return request.GetQuery(GetHeader(algorithm)) == Convert.ToBase64String(empty.Finish());
+    }
+
     /// <summary>Computes the checksum of an object from those of its parts.</summary>
     public static ChecksumRecord Combine(string algorithm, bool isComposite, IReadOnlyList<Blob> parts)
     {
