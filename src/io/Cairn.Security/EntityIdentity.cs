@@ -12,6 +12,9 @@ namespace Cairn.Security;
 /// </summary>
 public sealed class EntityIdentity : IDisposable
 {
+    /// <summary>The file in a daemon's data directory that contains its renewed certificate and the CAs that it trusts.</summary>
+    public const string RenewedFileName = "renewed.crt";
+
     /// <summary>ECDSA P-256, because data-plane signatures are 64 bytes long.</summary>
     private const int KeyBits = 256;
 

@@ -12,7 +12,7 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
 {
     public string CertificatePath { get; } = Path.Combine(tlsDirectory, $"{name}.crt");
 
-    private string? RenewedPath => dataDirectory is null ? null : Path.Combine(dataDirectory, "renewed.crt");
+    private string? RenewedPath => dataDirectory is null ? null : Path.Combine(dataDirectory, EntityIdentity.RenewedFileName);
 
     /// <exception cref="IdentityException">A file is missing or unreadable.</exception>
     public (X509Certificate2 Certificate, TrustedCas TrustedCas) Read()

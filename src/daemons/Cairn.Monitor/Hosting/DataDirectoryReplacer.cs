@@ -1,3 +1,5 @@
+using Cairn.Security;
+
 namespace Cairn.Monitor.Hosting;
 
 /// <summary>
@@ -29,11 +31,9 @@ internal static class DataDirectoryReplacer
         return old;
     }
 
-    /// <summary>Returns the monitor's own entries in its directory, excluding those left by earlier replacements.</summary>
-    public static IEnumerable<string> GetEntries(string directory) => !Directory.Exists(directory) ? [] :
-        Directory.GetFileSystemEntries(directory).Where(static e => Path.GetFileName(e) is var name
-            && name[0] != '.' && name is not (DataDirectoryLock.Name or MonitorDirectory.LostAndFound)
-            && !name.StartsWith(OldPrefix, StringComparison.Ordinal));
+    /// <summary>Returns the entries that make up the monitor's state. A replacement leaves all others in place.</summary>
+    public static IEnumerable<string> GetEntries(string directory) =>
+        Directory.Exists(directory) ? Directory.GetFileSystemEntries(directory).Where(IsState) : [];
 
     /// <summary>Returns an unused path on the same file system as the directory.</summary>
     public static string GetScratchPath(string directory, string purpose)
@@ -49,6 +49,20 @@ internal static class DataDirectoryReplacer
         {
             Directory.Delete(path, recursive: true);
         }
+    }
+
+    private static bool IsState(string path)
+    {
+        string name = Path.GetFileName(path);
+
+        // After a CA rotation, the renewed certificate is the only one that the cluster accepts from this monitor.
+        if (name is EntityIdentity.RenewedFileName or DataDirectoryLock.Name or MonitorDirectory.LostAndFound)
+        {
+            return false;
+        }
+
+        bool isScratch = name.StartsWith('.');
+        return !isScratch && !name.StartsWith(OldPrefix, StringComparison.Ordinal);
     }
 
     /// <summary>

@@ -297,7 +297,7 @@ internal static class StoreCommands
         return 0;
     }
 
-    private static async Task ThrowIfUnsafeToDiscardAsync(CairnConfig config, CancellationToken stopping)
+    internal static async Task ThrowIfUnsafeToDiscardAsync(CairnConfig config, CancellationToken stopping)
     {
         const string ForceHint = "With --force, the other replicas may discard acknowledged writes too";
         int id = int.Parse(config.Entity.Id, CultureInfo.InvariantCulture);
@@ -305,7 +305,7 @@ internal static class StoreCommands
         SafetyReply reply;
         try
         {
-            using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
+            using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity, config.GetText("osd_data"));
             await using MonitorSession monitors = new(config, identity, NullLogger.Instance);
             reply = await monitors.CallAsync((m, call) => m.AskSafetyAsync(request, call), stopping);
         }
