@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Invocation;
 using Cairn;
 using Cairn.App;
+using Cairn.App.Kernels;
 using Cairn.BackupService;
 using Cairn.Cli.Shell;
 using Cairn.Common;
@@ -17,6 +18,7 @@ using Cairn.Web.Hosting;
 
 EscapingTextWriter.Install();
 BufferRelease.IsPoisoning = Environment.GetEnvironmentVariable(BufferRelease.PoisonVariable) == "1";
+NativeKernels.InstallIfLinked();
 if (args is ["--version"])
 {
     Console.WriteLine(ReleaseVersion.WithRuntime);

@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.X86;
 using Cairn.Common.Checksums;
@@ -9,15 +10,25 @@ namespace Cairn.Common;
 /// <remarks>
 /// Reflected polynomial 0x82F63B78, initial value and final XOR 0xFFFFFFFF, as in iSCSI (RFC 3720): "123456789" gives 0xE3069283.
 /// </remarks>
-public static class Crc32C
+public static unsafe class Crc32C
 {
+    /// <summary>The native kernel consumes whole groups of this size.</summary>
+    private const int NativeGroupBytes = 128;
+
+    /// <summary>The native executable's replacement for <see cref="FoldingCrc32C.Update256"/>, or null. It is set at startup.</summary>
+    public static delegate* unmanaged<uint, byte*, nint, uint> NativeKernel { get; set; }
+
     public static uint Compute(ReadOnlySpan<byte> data) => Append(0, data);
 
     /// <summary>Returns the CRC of the data that <paramref name="crc"/> covers, followed by <paramref name="data"/>.</summary>
     public static uint Append(uint crc, ReadOnlySpan<byte> data)
     {
         uint state = ~crc;
-        if (Pclmulqdq.V512.IsSupported && data.Length >= FoldingCrc32C.MinWideBytes)
+        if (data.Length >= FoldingCrc32C.MinBytes && NativeKernel != null)
+        {
+            state = UpdateNative(state, ref data);
+        }
+        else if (Pclmulqdq.V512.IsSupported && data.Length >= FoldingCrc32C.MinWideBytes)
         {
             state = FoldingCrc32C.Update512(state, ref data);
         }
@@ -50,5 +61,16 @@ public static class Crc32C
         }
 
         return state;
+    }
+
+    [MethodImpl(MethodImplOptions.NoInlining)] // Otherwise the frame for a native call would be set up for short inputs too.
+    private static uint UpdateNative(uint state, ref ReadOnlySpan<byte> data)
+    {
+        int length = data.Length - (data.Length % NativeGroupBytes);
+        fixed (byte* start = data)
+        {
+            data = data[length..];
+            return NativeKernel(state, start, length);
+        }
     }
 }

@@ -10,6 +10,9 @@ namespace Cairn.Erasure;
 /// </summary>
 public sealed unsafe class CodingMatrix
 {
+    /// <summary>The native kernel processes whole vectors of this size.</summary>
+    private const int NativeVectorBytes = 32;
+
     /// <summary>Stored by column, which is the order of use.</summary>
     private readonly Coefficient[] _coefficients;
 
@@ -18,6 +21,9 @@ public sealed unsafe class CodingMatrix
         (Outputs, Inputs) = (rows.Length, rows[0].Length);
         _coefficients = [.. Enumerable.Range(0, Inputs).SelectMany(column => rows.Select(row => new Coefficient(row[column])))];
     }
+
+    /// <summary>The native executable's replacement for the 256-bit multipliers, or null. It is set at startup.</summary>
+    public static delegate* unmanaged<byte**, void*, nint, nint, nint, void> NativeKernel { get; set; }
 
     /// <summary>The number of shards that it reads.</summary>
     public int Inputs { get; }
@@ -63,8 +69,7 @@ public sealed unsafe class CodingMatrix
                 buffers[i] = (byte*)pins[i].Pointer;
             }
 
-            int whole = length - (length % sizeof(T));
-            Multiply<T>(buffers, 0, whole);
+            int whole = MultiplyWholeVectors<T>(buffers, length);
             Multiply<ByteMultiplier>(buffers, whole, length);
         }
         finally
@@ -74,6 +79,26 @@ public sealed unsafe class CodingMatrix
                 pins[i].Dispose();
             }
         }
+    }
+
+    /// <returns>The number of bytes of each output that have been computed.</returns>
+    private int MultiplyWholeVectors<T>(byte** buffers, int length)
+        where T : unmanaged, IMultiplier<T>
+    {
+        if (NativeKernel == null)
+        {
+            length -= length % sizeof(T);
+            Multiply<T>(buffers, 0, length);
+            return length;
+        }
+
+        length -= length % NativeVectorBytes;
+        fixed (Coefficient* coefficients = _coefficients)
+        {
+            NativeKernel(buffers, coefficients, Inputs, Outputs, length);
+        }
+
+        return length;
     }
 
     /// <summary>Computes two outputs in each pass, which share the loads, in blocks that stay in the cache between the passes.</summary>

@@ -1,10 +1,12 @@
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics;
 using System.Runtime.Intrinsics.X86;
 
 namespace Cairn.Erasure;
 
 /// <summary>A coefficient, in the forms in which the instructions multiply by it.</summary>
+[StructLayout(LayoutKind.Sequential, Size = 48)] // Cairn.App/Kernels/kernels.c declares the same layout.
 internal readonly struct Coefficient(byte value)
 {
     /// <summary>The products with each value of a byte's low four bits, and of its high four. Their sum is its product.</summary>

@@ -8,6 +8,9 @@ public sealed partial class CrushMapper
     private readonly BatchPlan?[] _plans;
     private readonly BatchTables _batchTables;
 
+    /// <summary>The native executable's replacement for the loop in <see cref="Straw2Kernel"/>, or null. It is set at startup.</summary>
+    public static unsafe delegate* unmanaged<void*, int, int*, float*, float*, void> NativeKernel { get; set; }
+
     /// <summary>
     /// Maps many inputs with one rule. This is several times faster than mapping them individually if the CPU supports vectors and the rule
     /// has the common shape.

@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 namespace Cairn.Crush.Mapping.Batch;
 
 /// <summary>Sixteen straw2 choices that are made in parallel, and their results.</summary>
+/// <remarks>Cairn.App/Kernels/kernels.c declares the same layout.</remarks>
 internal struct Straw2Batch
 {
     public const int Width = 16;

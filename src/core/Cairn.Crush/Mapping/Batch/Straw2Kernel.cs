@@ -16,7 +16,7 @@ internal static unsafe class Straw2Kernel
 {
     private static readonly float[] Distances = BuildLnTable();
 
-    public static bool IsSupported => Avx2.IsSupported;
+    public static bool IsSupported => Avx2.IsSupported || CrushMapper.NativeKernel != null;
 
     /// <summary>Whether the winner is certain, because its margin over the runner-up exceeds any rounding error.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -33,7 +33,11 @@ internal static unsafe class Straw2Kernel
         fixed (float* reciprocalTable = reciprocals)
         fixed (float* distances = Distances)
         {
-            if (Vector512.IsHardwareAccelerated)
+            if (CrushMapper.NativeKernel != null)
+            {
+                CrushMapper.NativeKernel(b, maxSize, idTable, reciprocalTable, distances);
+            }
+            else if (Vector512.IsHardwareAccelerated)
             {
                 ComputeDistances512(b, maxSize, idTable, reciprocalTable, distances);
             }
