@@ -4,7 +4,6 @@ using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Store.Catalog;
-using Cairn.Store.Conversion;
 using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;

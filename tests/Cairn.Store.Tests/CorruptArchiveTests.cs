@@ -38,15 +38,17 @@ public sealed class CorruptArchiveTests
     }
 
     [Fact]
-    public async Task An_archive_from_an_older_release_is_imported()
+    public async Task An_archive_of_an_unsupported_version_is_rejected()
     {
         byte[] archive = await ExportAsync();
         archive[7] = (byte)'1';
         archive.AsSpan(^PreludeBytes).Clear();
         using var directory = new TemporaryStore();
         await using ObjectStore store = await directory.OpenAsync();
-        await PgArchive.ImportAsync(store, new MemoryStream(archive), default);
-        Assert.Equal(3, store.ListObjects(Exported, null, 10).Count);
+        MalformedDataException refused =
+            await Assert.ThrowsAsync<MalformedDataException>(() => PgArchive.ImportAsync(store, new MemoryStream(archive), default));
+        Assert.Contains("format version", refused.Message, StringComparison.Ordinal);
+        Assert.Empty(store.ListCollections());
     }
 
     [Fact]

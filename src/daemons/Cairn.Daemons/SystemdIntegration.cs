@@ -22,7 +22,4 @@ public static class SystemdIntegration
 
     /// <summary>Signals readiness early, for a daemon that has to wait for other hosts. Without systemd, this does nothing.</summary>
     public static void NotifyReady() => new SystemdNotifier().Notify(ServiceState.Ready);
-
-    /// <summary>Allows ten more minutes for a start that is making progress. Without systemd, this does nothing.</summary>
-    public static void ExtendStartTimeout() => new SystemdNotifier().Notify(new ServiceState("EXTEND_TIMEOUT_USEC=600000000"));
 }

@@ -115,9 +115,6 @@ internal static partial class OsdLog
         "cannot export spans to the collector at {Collector} (osd_trace_endpoint); dropping spans until it is available again")]
     public static partial void SpanExportFailed(this ILogger logger, string collector);
 
-    [LoggerMessage(3071, LogLevel.Information, "converting the store to the current format; this can be interrupted safely")]
-    public static partial void ConvertingStore(this ILogger logger);
-
     [LoggerMessage(3072, LogLevel.Warning, "cannot replace the disk key; retrying: {Reason}")]
     public static partial void KeyRotationFailed(this ILogger logger, string reason);
 }

@@ -280,7 +280,13 @@ public sealed class ObjectStore : IObjectStore
         EngineContext engine;
         try
         {
-            (storage as SplitStorage)?.RotatePairingToken();
+            if (storage is SplitStorage pair)
+            {
+                // A store of an unsupported format must stay unchanged, so the version is checked before the first write.
+                StoreLoader.ReadSuperblock(pair);
+                pair.RotatePairingToken();
+            }
+
             engine = StoreLoader.Load(storage, options, destage: true);
         }
         catch

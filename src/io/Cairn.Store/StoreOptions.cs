@@ -19,8 +19,8 @@ public sealed record StoreOptions
     public string? FastDevice { get; init; }
 
     /// <summary>
-    /// <c>osd_store_separate_files</c>: whether a store without a block device keeps its WAL, segments and index in separate files (the
-    /// legacy layout). A large write then takes two syncs, one for its data and one for the WAL. Used only by mkfs.
+    /// <c>osd_store_separate_files</c>: whether a store without a block device keeps its WAL, segments and index in separate files.
+    /// A large write then takes two syncs, one for its data and one for the WAL. Used only by mkfs.
     /// </summary>
     public bool SeparateFiles { get; init; }
 
@@ -100,9 +100,6 @@ public sealed record StoreOptions
 
     /// <summary>The size at which a table of the index is closed, or 0 for the size of a segment.</summary>
     internal int IndexTableBytes { get; init; }
-
-    /// <summary>Called every few seconds while a store of an older format is converted, which can take minutes per terabyte.</summary>
-    public Action? OnConversionProgress { get; init; }
 
     /// <summary>The maximum number of decoded onodes in the cache.</summary>
     public int OnodeCacheSize { get; init; } = 16 << 10;

@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Store.Devices;
 using Cairn.Store.Layout;
 using Cairn.Store.Tests.Faults;
 using Cairn.Store.Tests.Model;
@@ -9,31 +10,20 @@ using Cairn.Store.Tools;
 namespace Cairn.Store.Tests.Golden;
 
 /// <summary>
-/// Reads stores of every past format version with the current code. After a format change, increment the version, keep support for reading
-/// the previous one, and add an image (CAIRN_STORE_GOLDEN=DIRECTORY writes one). Never replace an old image.
+/// Reads stores of every released format version with the current code. After a format change, increment the version, keep support for
+/// reading the previous one, and add an image (CAIRN_STORE_GOLDEN=DIRECTORY writes one). Never replace an old image.
 /// </summary>
 public sealed class GoldenImageTests
 {
     private const string CloneDescription = "size=300000 version=0'0 at=0 data=300000:02937089";
 
     [Theory]
-    [InlineData("v1")]
-    [InlineData("v2")]
-    [InlineData("v3")]
-    [InlineData("v4")]
-    [InlineData("v5")]
     [InlineData("v6")]
-    public async Task A_store_of_an_earlier_format_can_be_read_and_written(string version)
+    public async Task A_store_of_a_released_format_can_be_read_and_written(string version)
     {
         await using Stream packed = OpenResource(version + ".tar.gz");
         using var expected = new StreamReader(OpenResource(version + ".txt"));
         string content = await expected.ReadToEndAsync();
-        if (string.CompareOrdinal(version, "v5") < 0)
-        {
-            // Before snapshots were supported, a head did not link to its clone. The clone exists, but cannot be reached from the head.
-            content = content.Replace($" 3:bulk@4 {CloneDescription}\n", "", StringComparison.Ordinal);
-        }
-
         FaultStorage storage = GoldenImage.Read(packed);
         Assert.Empty(Fsck.Run(GoldenImage.OpenStorage(storage.Copy()), GoldenImage.Options).Errors);
 
@@ -56,32 +46,6 @@ public sealed class GoldenImageTests
         ObjectStore again = ObjectStore.Open(GoldenImage.OpenStorage(storage), GoldenImage.Options);
         Assert.Equal(content + "pg 9.0\n", await StoreFormatter.Describe(again));
         await again.DisposeAsync();
-    }
-
-    /// <summary>The conversion either is complete, or starts again from the old checkpoint.</summary>
-    [Theory]
-    [InlineData("v1")]
-    [InlineData("v5")]
-    public async Task A_power_loss_at_any_point_of_a_conversion_loses_nothing(string version)
-    {
-        await using Stream packed = OpenResource(version + ".tar.gz");
-        FaultStorage storage = GoldenImage.Read(packed);
-        StoreOptions options = GoldenImage.Options with { IndexMemoryBytes = 64 << 10, IndexTableBytes = 8 << 10, IndexPool = new() };
-        PowerLossSimulator cut = new(storage.Events, storage.Names);
-        string expected = await DescribeAsync(storage);
-        Assert.Null(Manifest.Read(GoldenImage.OpenStorage(storage.Copy())).LegacyRuns);
-
-        for (int at = 0; at <= storage.Events.Count; at++)
-        {
-            Assert.Equal(expected, await DescribeAsync(cut.CreateImageAt(at, seed: at)));
-        }
-
-        async Task<string> DescribeAsync(FaultStorage disk)
-        {
-            using Engine.EngineContext engine = Engine.StoreLoader.Load(GoldenImage.OpenStorage(disk), options, destage: true);
-            Assert.Empty(Fsck.Run(engine).Errors);
-            return await StoreFormatter.Describe(new Reading.StoreView(engine));
-        }
     }
 
     [Fact]
@@ -109,33 +73,40 @@ public sealed class GoldenImageTests
     public async Task A_store_with_a_newer_version_is_rejected_and_the_error_names_the_file(string file)
     {
         FaultStorage storage = await GoldenImage.Create();
-        FaultInode inode = storage.Names[file];
         const uint Newer = Superblock.FormatVersion + 1;
-        byte[] version = BitConverter.GetBytes(Newer);
-        inode.Write(8, version);
-        inode.Write((inode.Length / 2) + 8, version);
+        SetVersion(storage, file, Newer);
         StoreFormatException refused = Assert.Throws<StoreFormatException>(() => ObjectStore.Open(storage, GoldenImage.Options));
         ErrorAssert.Is(ErrorCode.UpgradeRequired, refused, file, $"{Newer}");
     }
 
-    [Fact]
-    public async Task A_store_with_an_older_version_is_upgraded_when_it_is_opened()
+    [Theory]
+    [InlineData("files")]
+    [InlineData("one device")]
+    [InlineData("two devices")]
+    public async Task A_store_that_predates_the_first_release_is_rejected_and_left_unchanged(string layout)
     {
-        await using Stream packed = OpenResource("v1.tar.gz");
-        FaultStorage storage = GoldenImage.Read(packed);
-        Assert.Empty(Fsck.Run(storage, GoldenImage.Options).Errors);
-        Assert.Equal(1u, Superblock.Read(storage).Version); // Inspecting the store does not upgrade it.
+        FaultStorage disk = layout switch
+        {
+            "files" => await GoldenImage.Create(),
+            "one device" => await GoldenImage.CreateOnDevice(),
+            _ => CreateOnTwoDevices(),
+        };
+        IBlockStorage OpenStorage() => layout == "two devices" ? FaultDevice.OpenPair(disk) : GoldenImage.OpenStorage(disk);
+        SetVersion(OpenStorage(), Superblock.Name, 5);
+        SetVersion(OpenStorage(), Manifest.Name, 5);
+        UInt128 before = disk.ComputeDigest();
 
-        ObjectStore store = ObjectStore.Open(storage, GoldenImage.Options);
-        Assert.Equal(Superblock.FormatVersion, Superblock.Read(storage).Version);
-        await store.SubmitAsync(
-            new PgId(3, 0x1f),
-            new StoreTransaction().Add(new SetLog(new Eversion(new Epoch(7), 1), new byte[] { 1 })),
-            CancellationToken.None);
-        await store.CloseWithoutCheckpointAsync();
-        ObjectStore again = ObjectStore.Open(storage, GoldenImage.Options);
-        Assert.Single(again.ListLog(new PgId(3, 0x1f)));
-        await again.DisposeAsync();
+        Action[] attempts =
+        [
+            () => ObjectStore.Open(OpenStorage(), GoldenImage.Options),
+            () => Fsck.Run(OpenStorage(), GoldenImage.Options),
+            () => WalRepair.Truncate(OpenStorage()),
+        ];
+        foreach (Action attempt in attempts)
+        {
+            ErrorAssert.Is(ErrorCode.NotSupported, Assert.Throws<StoreFormatException>(attempt), "version 5", "0.1");
+            Assert.Equal(before, disk.ComputeDigest());
+        }
     }
 
     [Fact]
@@ -144,6 +115,27 @@ public sealed class GoldenImageTests
         FaultStorage storage = await GoldenImage.Create();
         storage.Names["superblock"].Write(8, BitConverter.GetBytes(Superblock.FormatVersion + 1));
         await ObjectStore.Open(storage, GoldenImage.Options).CloseWithoutCheckpointAsync();
+    }
+
+    private static FaultStorage CreateOnTwoDevices()
+    {
+        FaultStorage disks = new();
+        ObjectStore.Create(FaultDevice.CreatePair(disks), TemporaryStore.Identity, GoldenImage.Options);
+        return disks;
+    }
+
+    /// <summary>Changes the version in both copies of a <see cref="MirroredFile"/>. The checksum does not cover this field.</summary>
+    private static void SetVersion(IBlockStorage storage, string name, uint version)
+    {
+        const int VersionOffset = 8;
+        using IBlockFile file = storage.Open(name, create: false);
+        int length = (int)file.Length;
+        using AlignedBuffer content = new(length);
+        file.Read(0, content.Span);
+        BitConverter.TryWriteBytes(content.Span[VersionOffset..], version);
+        BitConverter.TryWriteBytes(content.Span[((length / 2) + VersionOffset)..], version);
+        file.Write(0, content.Span);
+        file.Sync();
     }
 
     private static Stream OpenResource(string name) =>

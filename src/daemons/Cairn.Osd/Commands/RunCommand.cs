@@ -57,7 +57,8 @@ internal static class RunCommand
         config = configTracker.Options.Config;
         OsdOptions options = OsdOptions.From(config, id);
         PooledBuffer.MaxPooledBytes = options.MaxNetworkBytes;
-        ObjectStore store = await OpenStoreAsync(options, startupLoggers.CreateLogger("Cairn.Osd"), identity.Time, stopping);
+        DiskRing.IsIoUringAllowed = options.UsesIoUring;
+        ObjectStore store = await ObjectStore.OpenAsync(options.DataDirectory, options.ToStoreOptions(), stopping);
         ValidateStoreIdentity(store.Identity, options);
         using CrashReporter crashes = CrashReporter.Start(options.DataDirectory, identity.Name, identity.Time);
 
@@ -110,22 +111,6 @@ internal static class RunCommand
         await daemon.DisposeAsync();
         await host.StopAsync(CancellationToken.None);
         return 0;
-    }
-
-    private static Task<ObjectStore> OpenStoreAsync(OsdOptions options, ILogger logger, TimeProvider time, CancellationToken stopping)
-    {
-        DiskRing.IsIoUringAllowed = options.UsesIoUring;
-        LogThrottle throttle = new();
-        void OnProgress()
-        {
-            SystemdIntegration.ExtendStartTimeout();
-            if (throttle.ShouldLog(time))
-            {
-                logger.ConvertingStore();
-            }
-        }
-
-        return ObjectStore.OpenAsync(options.DataDirectory, options.ToStoreOptions() with { OnConversionProgress = OnProgress }, stopping);
     }
 
     private static WebApplicationBuilder CreateBuilder(

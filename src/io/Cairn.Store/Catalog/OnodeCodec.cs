@@ -94,8 +94,7 @@ internal static class OnodeCodec
         return onode;
     }
 
-    /// <summary>Decodes the part that has not changed since format version 1.</summary>
-    public static void DecodeXattrsAndChunks(Onode onode, ref ByteReader reader)
+    private static void DecodeXattrsAndChunks(Onode onode, ref ByteReader reader)
     {
         for (int xattrs = reader.ReadCount(MaxXattrs); xattrs > 0; xattrs--)
         {

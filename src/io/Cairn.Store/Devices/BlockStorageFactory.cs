@@ -195,8 +195,7 @@ internal static class BlockStorageFactory
     }
 
     /// <summary>
-    /// Creates a store in a sparse file. The headroom beyond the capacity is for spare WAL files, index runs being merged, and index spill
-    /// files.
+    /// Creates a store in a sparse file. The headroom beyond the capacity is for spare WAL files and index runs being merged.
     /// </summary>
     private static DeviceStorage CreateInFile(string file, long capacity)
     {

@@ -26,7 +26,7 @@ internal sealed record DevicePairLabel(StoreIdentity Identity, bool IsFast, Guid
             return null;
         }
 
-        var reader = new ByteReader(MirroredFile.Read(device, Name, Magic, FormatVersion, FormatVersion).Content);
+        var reader = new ByteReader(MirroredFile.Read(device, Name, Magic, FormatVersion));
         try
         {
             var identity = new StoreIdentity(new Guid(reader.ReadBytes()), new Guid(reader.ReadBytes()), (int)reader.ReadVarInt());

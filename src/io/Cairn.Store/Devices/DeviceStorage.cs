@@ -211,7 +211,7 @@ internal sealed class DeviceStorage : IBlockStorage
     /// <summary>Whether the file's length or units have changed since the directory was last made durable.</summary>
     internal bool IsDirty(DeviceInode inode) => inode.LastChange > Volatile.Read(ref _durableChanges);
 
-    /// <summary>Allocates the directory slots, which are sparse in stores created by earlier releases.</summary>
+    /// <summary>Allocates the directory slots, which have holes if the store was copied as a sparse file.</summary>
     private void AllocateDirectory()
     {
         try

@@ -154,17 +154,13 @@ internal sealed class EngineContext : IDisposable
 
     public bool HasFailed => _failed.Task.IsCompleted;
 
-    /// <summary>Durably replaces the manifest. One of an older format changes only in memory until it has been converted.</summary>
+    /// <summary>Durably replaces the manifest.</summary>
     public void UpdateManifest(Func<Manifest, Manifest> change)
     {
         lock (_manifestLock)
         {
             Manifest manifest = change(Manifest) with { NextTable = TableFiles.NextId };
-            if (manifest.LegacyRuns is null)
-            {
-                WriteManifest(manifest);
-            }
-
+            WriteManifest(manifest);
             lock (StoreLock)
             {
                 (Manifest, Index.Runs) = (manifest, manifest.Runs);

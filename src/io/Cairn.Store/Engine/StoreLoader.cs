@@ -1,4 +1,3 @@
-using Cairn.Store.Conversion;
 using Cairn.Store.Devices;
 using Cairn.Store.Extents;
 using Cairn.Store.Index;
@@ -20,18 +19,11 @@ internal static class StoreLoader
     private const int ReplayWindow = 64;
 
     /// <param name="destage">
-    /// Whether to move small writes to segments during replay, and to upgrade the format version. It is false for a store that is only
-    /// inspected.
+    /// Whether to move small writes to segments during replay. It is false for a store that is only inspected.
     /// </param>
     public static EngineContext Load(IBlockStorage storage, StoreOptions options, bool destage = false)
     {
-        if (!storage.Exists(Superblock.Name))
-        {
-            throw new StoreFormatException(
-                ErrorCode.StoreNotFound, "no store found: the superblock is missing; run 'cairn-osd mkfs' to create a store");
-        }
-
-        Superblock superblock = Superblock.Read(storage);
+        Superblock superblock = ReadSuperblock(storage);
         Manifest manifest = ReadManifest(storage);
         var engine = new EngineContext(storage, superblock, options, manifest);
         try
@@ -40,31 +32,25 @@ internal static class StoreLoader
             manifest.Tables.ToList().ForEach(engine.TableFiles.Open);
             ReclaimWalFiles(engine);
             Replay(engine, superblock, manifest, destage);
-            if (destage && manifest.LegacyRuns is not null)
-            {
-                engine.UpdateManifest(static converted => converted with { LegacyRuns = null });
-                DeleteOrphanedTables(storage, engine.Manifest);
-            }
-
-            if (destage && superblock.Version < Superblock.FormatVersion)
-            {
-                superblock.Write(storage); // This must precede any write that an older release cannot read.
-            }
-
             return engine;
-        }
-        catch (DiskFullException e) when (engine.Manifest.LegacyRuns is not null)
-        {
-            engine.Dispose();
-            throw new DiskFullException(
-                $"not enough free space to convert the index to the current format ({e.Message}). The store is unchanged: start the "
-                + "previous release and remove objects, or rebuild this OSD from its peers with 'cairn osd replace'");
         }
         catch
         {
             engine.Dispose();
             throw;
         }
+    }
+
+    /// <exception cref="StoreFormatException">There is no store, or it has an unsupported format version.</exception>
+    public static Superblock ReadSuperblock(IBlockStorage storage)
+    {
+        if (!storage.Exists(Superblock.Name))
+        {
+            throw new StoreFormatException(
+                ErrorCode.StoreNotFound, "no store found: the superblock is missing; run 'cairn-osd mkfs' to create a store");
+        }
+
+        return Superblock.Read(storage);
     }
 
     private static Manifest ReadManifest(IBlockStorage storage)
@@ -79,13 +65,18 @@ internal static class StoreLoader
         }
     }
 
-    /// <summary>Deletes the files that the manifest does not refer to yet or no longer, and the scratch files of older releases.</summary>
+    /// <summary>Deletes the tables that the manifest does not refer to yet or no longer.</summary>
     private static void DeleteOrphanedTables(IBlockStorage storage, Manifest manifest)
     {
-        IEnumerable<ulong> referenced = manifest.LegacyRuns?.Select(static r => r.Id) ?? manifest.Tables.Select(static t => t.Id);
-        storage.List("index")
-            .Where(static n => n.EndsWith(".run", StringComparison.Ordinal) || n.StartsWith("spill.", StringComparison.Ordinal))
-            .Select(static n => "index/" + n).Except(referenced.Select(IndexTable.GetFileName)).ToList().ForEach(storage.Delete);
+        HashSet<string> referenced = [.. manifest.Tables.Select(static table => IndexTable.GetFileName(table.Id))];
+        foreach (string name in storage.List("index"))
+        {
+            string path = "index/" + name;
+            if (name.EndsWith(".run", StringComparison.Ordinal) && !referenced.Contains(path))
+            {
+                storage.Delete(path);
+            }
+        }
     }
 
     /// <summary>
@@ -146,11 +137,6 @@ internal static class StoreLoader
         }
 
         SyncRecoveredFiles(engine.Storage, wal);
-        if (manifest.LegacyRuns is { } legacyRuns)
-        {
-            new IndexConverter(engine, legacyRuns).Run();
-        }
-
         engine.Catalog.Load();
         engine.Segments.RebuildSegmentStates();
         engine.Sequence = manifest.Sequence;

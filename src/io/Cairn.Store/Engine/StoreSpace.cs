@@ -3,7 +3,7 @@ namespace Cairn.Store.Engine;
 /// <summary>Accounts for the store's capacity. The OSD reads this before each write, so it takes no lock.</summary>
 internal sealed class StoreSpace(EngineContext engine)
 {
-    /// <summary>The space that an index needs as a multiple of its runs, which grow during a merge and a conversion.</summary>
+    /// <summary>The space that an index needs as a multiple of its runs, which grow during a merge.</summary>
     private const int IndexSpaceFactor = 2;
 
     /// <summary>The index may use this fraction of a single device before it takes space from the data.</summary>

@@ -1,6 +1,5 @@
 using System.Buffers;
 using Cairn.Objects.Binary;
-using Cairn.Store.Conversion;
 using Cairn.Store.Devices;
 using Cairn.Store.Index;
 
@@ -18,10 +17,6 @@ internal sealed record Manifest(
     public const string Name = "manifest";
     private const ulong Magic = 0x54534546494e414d; // "MANIFEST"
     private const int MaxRuns = 1 << 16;
-    private const uint FirstVersionWithTables = 6;
-
-    /// <summary>The runs of a manifest of version 5 or earlier, which has no <see cref="Runs"/>; otherwise null.</summary>
-    public IReadOnlyList<LegacyRun>? LegacyRuns { get; init; }
 
     public long RunBytes
     {
@@ -63,21 +58,22 @@ internal sealed record Manifest(
 
     public static Manifest Read(IBlockStorage storage)
     {
-        (byte[] content, uint version) = MirroredFile.Read(storage, Name, Magic, Superblock.OldestFormatVersion, Superblock.FormatVersion);
-        var reader = new ByteReader(content);
+        var reader = new ByteReader(MirroredFile.Read(storage, Name, Magic, Superblock.FormatVersion));
         try
         {
-            (ulong checkpoint, ulong sequence, ulong walFile, ulong walSequence, ulong nextTable) =
-                (reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarUInt());
-            (List<IndexRun> runs, List<LegacyRun>? legacy) = ([], version < FirstVersionWithTables ? [] : null);
+            ulong checkpoint = reader.ReadVarUInt();
+            ulong sequence = reader.ReadVarUInt();
+            ulong walFile = reader.ReadVarUInt();
+            ulong walSequence = reader.ReadVarUInt();
+            ulong nextTable = reader.ReadVarUInt();
+            List<IndexRun> runs = [];
             for (int i = reader.ReadCount(MaxRuns); i > 0; i--)
             {
-                legacy?.Add(new LegacyRun(reader.ReadVarUInt(), reader.ReadVarInt(), reader.ReadVarInt()));
-                runs.AddRange(legacy is null ? [ReadRun(ref reader)] : []);
+                runs.Add(ReadRun(ref reader));
             }
 
             reader.EnsureFullyConsumed();
-            return new Manifest(checkpoint, sequence, walFile, walSequence, nextTable, runs) { LegacyRuns = legacy };
+            return new Manifest(checkpoint, sequence, walFile, walSequence, nextTable, runs);
         }
         catch (MalformedDataException e)
         {

@@ -40,12 +40,11 @@ internal static class MirroredFile
         storage.SyncDirectory("");
     }
 
-    /// <param name="version">The newest version that this release reads, and the only one that it writes.</param>
-    /// <param name="oldest">The oldest version that this release reads.</param>
-    /// <returns>The content and version of the first intact copy.</returns>
+    /// <param name="version">The version that this release reads and writes.</param>
+    /// <returns>The content of the first intact copy.</returns>
     /// <exception cref="StoreFormatException">The file has the wrong type or an unsupported format version.</exception>
     /// <exception cref="StoreFailedException">Both copies are corrupt.</exception>
-    public static (byte[] Content, uint Version) Read(IBlockStorage storage, string name, ulong magic, uint oldest, uint version)
+    public static byte[] Read(IBlockStorage storage, string name, ulong magic, uint version)
     {
         using IBlockFile file = storage.Open(name, create: false);
         int length = (int)Math.Min(file.Length, 64 << 20);
@@ -63,7 +62,7 @@ internal static class MirroredFile
             try
             {
                 file.Read(at, copy.Span);
-                if (TryParse(copy.Span, magic, oldest, version, ref unsupportedVersion) is { } parsed)
+                if (TryParse(copy.Span, magic, version, ref unsupportedVersion) is { } parsed)
                 {
                     return parsed;
                 }
@@ -78,8 +77,7 @@ internal static class MirroredFile
             : CreateVersionException(name, unsupportedVersion.Value, version);
     }
 
-    private static (byte[] Content, uint Version)? TryParse(
-        ReadOnlySpan<byte> copy, ulong magic, uint oldest, uint version, ref uint? unsupportedVersion)
+    private static byte[]? TryParse(ReadOnlySpan<byte> copy, ulong magic, uint version, ref uint? unsupportedVersion)
     {
         int length = BinaryPrimitives.ReadInt32LittleEndian(copy[16..]);
         if (BinaryPrimitives.ReadUInt64LittleEndian(copy) != magic
@@ -90,16 +88,27 @@ internal static class MirroredFile
         }
 
         uint found = BinaryPrimitives.ReadUInt32LittleEndian(copy[8..]);
-        if (found < oldest || found > version)
+        if (found != version)
         {
             unsupportedVersion = found;
             return null;
         }
 
-        return (copy.Slice(HeaderBytes, length).ToArray(), found);
+        return copy.Slice(HeaderBytes, length).ToArray();
     }
 
-    private static StoreFormatException CreateVersionException(string name, uint found, uint version) => new(
-        found > version ? ErrorCode.UpgradeRequired : ErrorCode.NotSupported,
-        $"{name} has format version {found}, which is {(found > version ? "newer" : "older")} than version {version} used by this release");
+    private static StoreFormatException CreateVersionException(string name, uint found, uint version)
+    {
+        if (found > version)
+        {
+            return new StoreFormatException(
+                ErrorCode.UpgradeRequired,
+                $"{name} has format version {found}, which is newer than version {version} used by this release");
+        }
+
+        return new StoreFormatException(
+            ErrorCode.NotSupported,
+            $"{name} has format version {found}, which predates Cairn 0.1; this release requires version {version}. "
+            + "The store was not modified. To retrieve its data, use the build that wrote it");
+    }
 }

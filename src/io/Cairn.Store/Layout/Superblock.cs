@@ -11,13 +11,8 @@ internal sealed record Superblock(StoreIdentity Identity, ulong Salt, long Capac
     public const string Name = "superblock";
     private const ulong Magic = 0x4b434f4c424e5243; // "CRNBLOCK"
 
-    /// <summary>The store's format version. FORMAT.md lists the versions.</summary>
+    /// <summary>The store's format version. FORMAT.md describes it.</summary>
     public const uint FormatVersion = 6;
-
-    public const uint OldestFormatVersion = 1;
-
-    /// <summary>The format version found on disk.</summary>
-    public uint Version { get; private init; } = FormatVersion;
 
     public void Write(IBlockStorage storage)
     {
@@ -35,15 +30,11 @@ internal sealed record Superblock(StoreIdentity Identity, ulong Salt, long Capac
 
     public static Superblock Read(IBlockStorage storage)
     {
-        (byte[] content, uint version) = MirroredFile.Read(storage, Name, Magic, OldestFormatVersion, FormatVersion);
-        var reader = new ByteReader(content);
+        var reader = new ByteReader(MirroredFile.Read(storage, Name, Magic, FormatVersion));
         try
         {
             var identity = new StoreIdentity(new Guid(reader.ReadBytes()), new Guid(reader.ReadBytes()), (int)reader.ReadVarInt());
-            return new Superblock(identity, reader.ReadUInt64(), reader.ReadVarInt(), (int)reader.ReadVarInt(), (int)reader.ReadVarInt())
-            {
-                Version = version,
-            };
+            return new Superblock(identity, reader.ReadUInt64(), reader.ReadVarInt(), (int)reader.ReadVarInt(), (int)reader.ReadVarInt());
         }
         catch (Exception e) when (e is MalformedDataException or ArgumentException)
         {

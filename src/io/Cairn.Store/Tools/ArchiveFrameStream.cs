@@ -18,9 +18,6 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
 
     private uint _archiveChecksum = Crc32C.Compute(archiveHeader);
 
-    /// <summary>Whether the archive was written by an older release, whose last frame has no checksum.</summary>
-    public bool HasLegacyEndFrame { get; init; }
-
     /// <exception cref="MalformedDataException">The stream ends before the buffer is full.</exception>
     public static async Task ReadExactlyAsync(Stream input, Memory<byte> buffer, CancellationToken cancellationToken)
     {
@@ -77,8 +74,12 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         int dataLength = BinaryPrimitives.ReadInt32LittleEndian(preamble.AsSpan(8));
         if (headerLength == 0 && dataLength == 0)
         {
-            bool isComplete = HasLegacyEndFrame ? await stream.ReadAsync(preamble, cancellationToken) == 0 : checksum == _archiveChecksum;
-            return isComplete ? null : throw new MalformedDataException("PG export is corrupt: some frames are missing");
+            if (checksum != _archiveChecksum)
+            {
+                throw new MalformedDataException("PG export is corrupt: some frames are missing");
+            }
+
+            return null;
         }
 
         if (headerLength is < 0 or > MaxLength || dataLength is < 0 or > MaxLength)

@@ -15,15 +15,10 @@ internal static class PgArchive
     private const int MaxDataBytes = 4 << 20;
     private const int MaxKeys = 256;
 
-    /// <summary>The position of the start of the fsid in the header. Older releases wrote zeros there.</summary>
+    /// <summary>The position of the start of the fsid in the header.</summary>
     private const int FsidOffset = 24;
 
     private static ReadOnlySpan<byte> Magic => "CAIRNPG2"u8;
-
-    /// <summary>
-    /// The magic of the legacy format, whose all-zero end frame cannot be distinguished from an incompletely written archive.
-    /// </summary>
-    private static ReadOnlySpan<byte> LegacyMagic => "CAIRNPG1"u8;
 
     public static async Task<long> ExportAsync(ObjectStore store, PgId pg, Stream stream, CancellationToken cancellationToken)
     {
@@ -92,12 +87,12 @@ internal static class PgArchive
         byte[] header = new byte[32];
         await ArchiveFrameStream.ReadExactlyAsync(input, header, cancellationToken);
         PgId pg = ReadPgId(header);
-        if (header.AsSpan(FsidOffset).ContainsAnyExcept((byte)0) && !header.AsSpan(FsidOffset).SequenceEqual(GetFsidPrefix(store)))
+        if (!header.AsSpan(FsidOffset).SequenceEqual(GetFsidPrefix(store)))
         {
             throw new MalformedDataException($"the PG export is corrupt, or is not from cluster {store.Identity.Fsid}");
         }
 
-        var frames = new ArchiveFrameStream(input, header) { HasLegacyEndFrame = header.AsSpan().StartsWith(LegacyMagic) };
+        var frames = new ArchiveFrameStream(input, header);
         if (store.CollectionExists(pg))
         {
             if (store.ListMeta(pg, "", "\uffff").Count > 0)
@@ -175,9 +170,15 @@ internal static class PgArchive
 
     private static PgId ReadPgId(ReadOnlySpan<byte> header)
     {
-        if (!header.StartsWith(Magic) && !header.StartsWith(LegacyMagic))
+        if (!header.StartsWith(Magic[..^1]))
         {
             throw new MalformedDataException("the input is not a PG export");
+        }
+
+        // The last character of the magic is the format version.
+        if (!header.StartsWith(Magic))
+        {
+            throw new MalformedDataException("the PG export has an unsupported format version; import it with the build that wrote it");
         }
 
         var reader = new ByteReader(header[Magic.Length..]);

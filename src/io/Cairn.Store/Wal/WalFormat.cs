@@ -22,10 +22,6 @@ internal static class WalFormat
     public const uint BatchMagic = 0x3257414e; // "NAW2"
     public const int HeaderBytes = 48;
 
-    /// <summary>The magic of batches up to format version 3. Their header ends with the salt, and all data is in the records.</summary>
-    public const uint LegacyBatchMagic = 0x4c41574e; // "NWAL"
-    public const int LegacyHeaderBytes = 40;
-
     public static string GetSpareName(int number) => string.Create(CultureInfo.InvariantCulture, $"{DirectoryName}/{SparePrefix}{number}");
 
     /// <summary>Lists the WAL files in order.</summary>

@@ -97,11 +97,11 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
     {
         try
         {
-            int next = header.Bytes;
+            int next = WalFormat.HeaderBytes;
             for (uint i = 0; i < header.Count; i++)
             {
                 var reader = new ByteReader(batch.Span[next..]);
-                int firstBlock = header.IsLegacy ? 0 : reader.ReadCount((batch.Length - header.BlocksOffset) / IBlockFile.BlockSize);
+                int firstBlock = reader.ReadCount((batch.Length - header.BlocksOffset) / IBlockFile.BlockSize);
                 int blocks = header.BlocksOffset + firstBlock * IBlockFile.BlockSize;
                 int length = reader.ReadBytes().Length;
                 next = batch.Length - reader.Remaining;
@@ -139,26 +139,28 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
 
     private BatchHeader? TryParseBatch(ReadOnlySpan<byte> at, ulong number)
     {
-        bool isLegacy = BinaryPrimitives.ReadUInt32LittleEndian(at) == WalFormat.LegacyBatchMagic;
-        int length = BinaryPrimitives.ReadInt32LittleEndian(at[8..]);
-        return (isLegacy || BinaryPrimitives.ReadUInt32LittleEndian(at) == WalFormat.BatchMagic)
+        bool belongsToFile = BinaryPrimitives.ReadUInt32LittleEndian(at) == WalFormat.BatchMagic
             && BinaryPrimitives.ReadUInt64LittleEndian(at[16..]) == number
-            && BinaryPrimitives.ReadUInt64LittleEndian(at[32..]) == salt
-            && length >= (isLegacy ? WalFormat.LegacyHeaderBytes : WalFormat.HeaderBytes) && length <= at.Length
-            && BinaryPrimitives.ReadUInt32LittleEndian(at[4..]) == Crc32C.Compute(at[8..length])
-            ? new BatchHeader(
-                isLegacy,
-                length,
-                BinaryPrimitives.ReadUInt32LittleEndian(at[12..]),
-                BinaryPrimitives.ReadUInt64LittleEndian(at[24..]),
-                isLegacy ? 0 : BinaryPrimitives.ReadInt32LittleEndian(at[40..]))
-            : null;
+            && BinaryPrimitives.ReadUInt64LittleEndian(at[32..]) == salt;
+        int length = BinaryPrimitives.ReadInt32LittleEndian(at[8..]);
+        if (!belongsToFile || length < WalFormat.HeaderBytes || length > at.Length)
+        {
+            return null;
+        }
+
+        if (BinaryPrimitives.ReadUInt32LittleEndian(at[4..]) != Crc32C.Compute(at[8..length]))
+        {
+            return null;
+        }
+
+        return new BatchHeader(
+            length,
+            Count: BinaryPrimitives.ReadUInt32LittleEndian(at[12..]),
+            FirstSequence: BinaryPrimitives.ReadUInt64LittleEndian(at[24..]),
+            BlocksOffset: BinaryPrimitives.ReadInt32LittleEndian(at[40..]));
     }
 
-    private readonly record struct BatchHeader(bool IsLegacy, int Length, uint Count, ulong FirstSequence, int BlocksOffset)
-    {
-        public int Bytes => IsLegacy ? WalFormat.LegacyHeaderBytes : WalFormat.HeaderBytes;
-    }
+    private readonly record struct BatchHeader(int Length, uint Count, ulong FirstSequence, int BlocksOffset);
 }
 
 /// <summary>The location of a WAL batch.</summary>

@@ -87,7 +87,6 @@ internal sealed record WalRecord(ulong Sequence, PgId Pg, StoreTransaction Trans
             if (kind == Inline)
             {
                 rest = rest[length..];
-                blob.SetLocation(null, 0); // Up to format version 3, block-sized data was also stored inline.
             }
             else
             {

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
 
-namespace Cairn.Store.Conversion;
+namespace Cairn.Store.Bench;
 
 /// <summary>
 /// Adds the extents of many chunks to the records of their segments. It sorts them by segment first: one at a time, each extent of a large
