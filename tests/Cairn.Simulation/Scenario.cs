@@ -73,7 +73,6 @@ public sealed partial record Scenario
                 PoolMinSize = size == 2 || isDisaster ? 1 : size == 4 ? 3 : 2,
                 PgCount = isBusy ? 1 : (uint)random.NextInRange(1, 5),
                 LateMapShare = random.NextBool(0.3) ? 0.3 : 0.05,
-                OlderReleaseShare = random.NextBool(0.1) ? 0.5 : 0,
                 DownOutIntervalUs = random.NextInRange(4_000_000, 20_000_000),
                 Network = new NetworkOptions { DelayMaxUs = random.NextInRange(200, 5_000),
                     SlowShare = random.NextBool(0.3) ? 0.05 : 0.005 },
@@ -116,7 +115,6 @@ public sealed partial record Scenario
                 PoolMinSize = Math.Min(k + 1, k + m - 1),
                 DataShards = k,
                 StripeUnitBytes = 1 << (int)random.NextInRange(2, 9),
-                OlderReleaseShare = 0,
                 Pg = scenario.Cluster.Pg with { MinPendingObjectBytes = 1 << (int)random.NextInRange(0, 12) },
             },
 

@@ -98,7 +98,7 @@ internal abstract class PgContext
     /// <summary>The primary's recount (see <see cref="PgHistory.MustRecount"/>), or null. It starts again after any recovery.</summary>
     public StatsRecount? Recount { get; set; }
 
-    /// <summary>On a replica, the <see cref="Messages.PgProtocol"/> version of the primary that activated it.</summary>
+    /// <summary>On a replica, the <see cref="Messages.PgProtocol"/> version negotiated with the primary that activated it.</summary>
     public uint PrimaryProtocolVersion { get; set; }
 
     public long Bytes { get; set; }
@@ -170,6 +170,16 @@ internal abstract class PgContext
     public abstract void ShareHistory();
 
     public void Send(PeerId to, PgMessage message) => Effects.Add(new SendMessage(to.Osd, Backend.Address(to, message)));
+
+    /// <summary>Sends a peering message with this OSD's protocol version.</summary>
+    public void Send(PeerId to, VersionedPgMessage message)
+    {
+        PgMessage announcement = message with { ProtocolVersion = Options.ProtocolVersion };
+        Send(to, announcement);
+    }
+
+    /// <summary>Returns the newest protocol version that both this OSD and the message's sender support.</summary>
+    public uint NegotiateProtocolVersion(VersionedPgMessage message) => Math.Min(Options.ProtocolVersion, message.ProtocolVersion);
 
     public void LogEvent(PgEventLevel level, string text) => Effects.Add(new PgEvent(level, $"pg {Id} {text}"));
 

@@ -168,7 +168,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
     public void ProcessNotify(PeerId from, PgNotify message)
     {
         Peers.SetInfo(from, message.Info, message.Epoch);
-        Peers[from].ProtocolVersion = message.ProtocolVersion;
+        Peers[from].ProtocolVersion = NegotiateProtocolVersion(message);
         bool mustRecount = History.MustRecount;
         MergeHistory(message.Info.History, message.PastIntervals);
         InvalidateStats(mustRecount);
@@ -178,7 +178,6 @@ internal sealed class PgCore : PgContext, IWriteObserver
     /// <summary>Merges the history that the active primary has sent.</summary>
     public void MergePrimaryHistory(PgHistory history)
     {
-        bool mustRecount = History.MustRecount;
         History = History.MergeWith(history, Now.UnixMs) with
         {
             LastScrubUnixMs = history.LastScrubUnixMs, LastDeepScrubUnixMs = history.LastDeepScrubUnixMs,
@@ -186,12 +185,6 @@ internal sealed class PgCore : PgContext, IWriteObserver
         if (History.LastIntervalClean == Interval.Since)
         {
             PastIntervals = PastIntervals.None;
-
-            // A primary of an older release does not send its new counts.
-            StatsRecount recount = new(this);
-            while (mustRecount && PrimaryProtocolVersion < PgProtocol.ReplicatedRecount && !recount.Step([]))
-            {
-            }
         }
 
         Save(new StoreTransaction());

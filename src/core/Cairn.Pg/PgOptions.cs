@@ -90,4 +90,7 @@ public sealed record PgOptions
     /// a second copy costs less.
     /// </summary>
     public int MinPendingObjectBytes { get; init; } = 64 << 10;
+
+    /// <summary>The newest protocol version that this OSD supports. Only tests change it.</summary>
+    public uint ProtocolVersion { get; init; } = Messages.PgProtocol.Newest;
 }

@@ -158,11 +158,6 @@ public sealed class PlacementGroup
         tracker.Restore(stored.Info.History);
         var core = new PgCore(pg, environment, tracker, stored, isStored: true);
         core.BeginInput(now, effects);
-        if (PgStorage.ConvertLegacyLog(environment.Catalog, pg) is { } conversion)
-        {
-            core.Durability.Persist(conversion, null);
-        }
-
         core.Lease.AssumePriorLeases();
         return new PlacementGroup(core);
     }

@@ -120,7 +120,7 @@ internal sealed class DataPlaneEndpoint(
         try
         {
             ReadOnlyMemory<byte> data = frame.Data.Count > 0 ? frame.Data[0] : default;
-            PgMessage message = PgMessageCodec.Decode(frame.Body.Span, data, frame.Details.Span);
+            PgMessage message = PgMessageCodec.Decode(frame.Body.Span, data);
             // A decoded message without bulk data no longer needs the payload.
             IDisposable owner = payload;
             if (data.IsEmpty)

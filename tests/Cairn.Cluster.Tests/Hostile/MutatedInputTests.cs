@@ -40,13 +40,14 @@ public sealed class MutatedInputTests
         Enumerable.Range(0, CorpusMax).Select(_ => CreateRandomMessage(FrameHeader.Descriptor, depth: 0).ToByteArray()),
         static bytes => FrameDecoder.Decode(bytes, Payload.AsMemory(0, bytes.Length % 2 * Payload.Length)));
 
-    /// <summary>For most message types, zeros of the right length are a valid message.</summary>
+    /// <summary>For most message types, zeros of the right length are valid. Peering messages end with a version.</summary>
     [Fact]
     public void Mutated_messages_between_OSDs_are_accepted_or_reported_as_malformed() => Fuzz<FormatException>(
         from kind in Enumerable.Range(0, 40)
         from length in Enumerable.Range(0, 200)
-        select (byte[])[1, (byte)kind, .. new byte[length]],
-        static bytes => PgMessageCodec.Decode(bytes, default, bytes.Length % 7 == 0 ? bytes.AsSpan(bytes.Length / 2) : default));
+        from last in new byte[] { 0, (byte)PgProtocol.Newest }
+        select (byte[])[2, (byte)kind, .. new byte[length], last],
+        static bytes => PgMessageCodec.Decode(bytes, default));
 
     [Fact]
     public void Mutated_maps_are_accepted_or_reported_as_malformed() => Fuzz<MapFormatException>(

@@ -62,14 +62,12 @@ public sealed class DeltaRecoveryTests
 
     /// <summary>Otherwise each clone would take as much space on the receiver as the whole omap.</summary>
     [Theory]
-    [InlineData(2, PgProtocol.OmapDelta)]
-    [InlineData(0, PgProtocol.OmapDelta)]
-    [InlineData(2, PgProtocol.ClonesFirst)]
-    public void A_clone_is_sent_as_the_difference_to_the_previous_one_if_the_log_lacks_the_omap_keys(int downOsd, uint protocol)
+    [InlineData(2)]
+    [InlineData(0)]
+    public void A_clone_is_sent_as_the_difference_to_the_previous_one_if_the_log_lacks_the_omap_keys(int downOsd)
     {
         const int Clones = 5, Changed = 100;
         TestCluster cluster = CreateClusterWithOmapChanges(downOsd, writes: 0);
-        cluster.ProtocolVersion = protocol;
         List<ulong> states = [ObjectId.Head];
         for (int i = 0; i < Clones; i++)
         {
@@ -82,7 +80,7 @@ public sealed class DeltaRecoveryTests
         }
 
         long sent = RestartAndRecover(cluster, downOsd, static p => (p.Omap?.Count ?? 0) + (p.RemovedOmapKeys?.Count ?? 0));
-        Assert.True(protocol == PgProtocol.OmapDelta ? sent == Clones * ((2 * Changed) + 1) : sent >= Clones * OmapKeys, $"{sent} keys");
+        Assert.Equal(Clones * ((2 * Changed) + 1), sent);
         Assert.All(states, state => Assert.Single(cluster.Osds.Select(o => string.Join(
             ' ',
             o.Store.GetOmapRange(cluster.Pg, cluster.GetObjectId("a").AtSnapshot(state), null, int.MaxValue)
@@ -98,18 +96,6 @@ public sealed class DeltaRecoveryTests
         AssertEqualCopies(cluster);
     }
 
-    /// <summary>Such a release would replace its omap with the changed keys.</summary>
-    [Theory]
-    [InlineData(2)]
-    [InlineData(0)]
-    public void An_omap_is_sent_in_full_to_a_release_that_knows_no_omap_deltas(int downOsd)
-    {
-        TestCluster cluster = CreateClusterWithOmapChanges(downOsd, writes: 1);
-        cluster.ProtocolVersion = PgProtocol.ClonesFirst;
-        Assert.Equal(OmapKeys, RestartAndRecover(cluster, downOsd, static p => p.Omap!.Count));
-        AssertEqualCopies(cluster);
-    }
-
     [Fact]
     public void A_removed_and_recreated_object_is_pushed_in_full()
     {
@@ -118,16 +104,6 @@ public sealed class DeltaRecoveryTests
         cluster.Execute("a", new WriteOp(5, "new"u8.ToArray()));
         cluster.Execute("a", new WriteOp(5, "N"u8.ToArray()));
         Assert.Equal(8, RestartAndRecover(cluster, 2));
-        AssertEqualCopies(cluster);
-    }
-
-    [Fact]
-    public void An_object_is_pushed_in_full_with_an_older_release()
-    {
-        TestCluster cluster = CreateClusterWithOsdDown(2);
-        cluster.UsesLegacyProtocol = true;
-        cluster.Execute("a", new WriteOp(10, "one"u8.ToArray()));
-        Assert.Equal(Size, RestartAndRecover(cluster, 2));
         AssertEqualCopies(cluster);
     }
 
@@ -243,7 +219,6 @@ public sealed class DeltaRecoveryTests
         {
             var header = new ArrayBufferWriter<byte>();
             PgMessageCodec.Encode(message, header, []);
-            PgMessageCodec.EncodeExtensions(message, header);
             largest = Math.Max(largest, header.WrittenCount);
             return true;
         };
@@ -360,17 +335,10 @@ public sealed class DeltaRecoveryTests
         Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
     }
 
-    /// <summary>
-    /// An older release immediately hands the primary role back to the up primary, so with such peers that OSD is the primary from the
-    /// start.
-    /// </summary>
-    [Theory]
-    [InlineData(false, 1)]
-    [InlineData(true, 0)]
-    public void An_OSD_that_is_far_behind_does_not_become_primary_until_it_has_recovered(bool areOthersOld, int first)
+    [Fact]
+    public void An_OSD_that_is_far_behind_does_not_become_primary_until_it_has_recovered()
     {
         TestCluster cluster = CreateClusterWithOsdDown(0);
-        cluster.UsesLegacyProtocol = areOthersOld;
         for (int i = 0; i <= cluster.Options.MaxPrimaryBehind; i++)
         {
             cluster.Execute($"b{i}", new WriteFullOp("text"u8.ToArray()));
@@ -384,7 +352,7 @@ public sealed class DeltaRecoveryTests
         };
         cluster.Up(0, 0, 1, 2);
         cluster.RunFor(10 * cluster.Options.ResendMs);
-        Assert.Equal(new OsdId(first), firstPrimary);
+        Assert.Equal(new OsdId(1), firstPrimary);
         Assert.Equal(new OsdId(0), cluster.Primary.Id);
         Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
         AssertEqualCopies(cluster);

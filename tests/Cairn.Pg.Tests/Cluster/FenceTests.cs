@@ -84,12 +84,9 @@ public sealed class FenceTests
         Assert.Equal("data", _cluster.Read("mine"));
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void A_write_resent_after_a_change_of_primary_is_applied_once(bool areOsdsOld)
+    [Fact]
+    public void A_write_resent_after_a_change_of_primary_is_applied_once()
     {
-        _cluster.UsesLegacyProtocol = areOsdsOld;
         ulong sequence = _cluster.Submit("a", new AppendOp("x"u8.ToArray()));
         _cluster.Run();
         _cluster.Down(0, 1, 2);

@@ -51,18 +51,6 @@ public sealed class HoleTests
         Assert.Equal(_cluster.GetContent(0), _cluster.GetContent(2));
     }
 
-    /// <summary>Holes are then inferred from zero bytes, as before.</summary>
-    [Fact]
-    public void An_older_release_that_does_not_report_holes_still_sends_the_correct_data()
-    {
-        _cluster.Down(2, 0, 1);
-        _cluster.UsesLegacyProtocol = true;
-        ModifyObject();
-        _cluster.Up(2, 0, 1, 2);
-        _cluster.RunFor(10 * _cluster.Options.ResendMs);
-        Assert.Equal(_cluster.GetContent(0), _cluster.GetContent(2));
-    }
-
     /// <summary>A store accepts only so many writes in one transaction, and frees only entire blocks.</summary>
     [Fact]
     public void Holes_smaller_than_a_block_are_reported_only_if_there_are_few()

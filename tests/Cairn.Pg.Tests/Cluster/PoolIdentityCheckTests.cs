@@ -14,7 +14,7 @@ public sealed class PoolIdentityCheckTests
         Assert.Equal(OpStatus.Ok, cluster.Write("report", "the only copy").Status);
         cluster.PoolIdentity = 6;
         Assert.Equal(OpStatus.NoSuchPool, cluster.Write("report", "scribble").Status);
-        cluster.PoolIdentity = 0; // As sent by older clients.
+        cluster.PoolIdentity = 0; // The field is optional.
         Assert.Equal("the only copy", cluster.Read("report"));
     }
 }

@@ -1,5 +1,4 @@
 using Cairn.Objects.Operations;
-using Cairn.Objects.Transactions;
 using Cairn.Pg.Info;
 using Cairn.Pg.Log;
 using Cairn.Pg.Missing;
@@ -56,43 +55,6 @@ public sealed class StoredStateTests
         }
     }
 
-    [Fact]
-    public void A_log_that_an_older_release_stored_as_metadata_is_converted()
-    {
-        var cluster = new TestCluster(3, 2, ShortLogs, [0, 1, 2]);
-        cluster.Run();
-        for (int i = 0; i < 30; i++)
-        {
-            cluster.Write($"object-{i % 7}", $"text {i}");
-        }
-
-        TestOsd osd = cluster.Osds[1];
-        int logged = osd.Store.ListLog(cluster.Pg).Count;
-        StoreTransaction old = new StoreTransaction().Add(new ClearLog());
-        foreach (var (version, value) in osd.Store.ListLog(cluster.Pg))
-        {
-            old.Add(new SetMeta($"log.{version.Epoch.Value:x8}.{version.Version:x16}", value));
-        }
-
-        cluster.RunFor(2000);
-        osd.Store.Flush(osd.Store.Submit(cluster.Pg, old));
-        cluster.Down(1, 0, 2);
-        cluster.Write("object-1", "while it was away");
-        cluster.Up(1, 0, 1, 2);
-        cluster.RunFor(2000);
-
-        Assert.Empty(osd.Store.ListMeta(cluster.Pg, "log.", "log/"));
-        Assert.InRange(osd.Store.ListLog(cluster.Pg).Count, logged, logged + 1);
-        AssertStored(cluster);
-        for (int i = 0; i < 30; i++)
-        {
-            cluster.Write($"object-{i % 7}", $"new {i}");
-        }
-
-        AssertStored(cluster);
-        Assert.Equal(cluster.GetContent(0), cluster.GetContent(1));
-    }
-
     private static void Write(TestCluster cluster, Random random)
     {
         ObjectOp op = random.Next(4) == 0 ? new RemoveOp() : new WriteFullOp(new byte[random.Next(1, 100)]);
@@ -117,7 +79,7 @@ public sealed class StoredStateTests
     private static string Describe(PgInfo info, PgLog log, MissingSet missing) => string.Join(
         '\n',
         [
-            $"{info.LastUpdate} {info.LogTail} {info.ObjectCount} {info.Bytes} {log.Head} {log.Tail} {log.LastTrimmedUnixMs != 0}",
+            $"{info.LastUpdate} {info.LogTail} {info.ObjectCount} {info.Bytes} {log.Head} {log.Tail} {log.HasUntrackedRequests}",
             .. Enumerable.Range(0, log.Count).Select(i => log[i].ToString()),
             .. missing.Items.Select(static m => m.ToString()),
         ]);

@@ -92,12 +92,6 @@ internal sealed class TestCluster
     /// <summary>The client that submits operations.</summary>
     public ClientPermissions Client { get; set; } = new(ClientCaps.Administrator);
 
-    /// <summary>Whether messages are encoded as by older releases, which do not include the sender of a request.</summary>
-    public bool UsesLegacyProtocol { get; set; }
-
-    /// <summary>The version that all OSDs announce.</summary>
-    public uint ProtocolVersion { get; set; } = PgProtocol.Newest;
-
     public Func<OsdId, OsdId, PgMessage, bool> MessageFilter { get; set; } = static (_, _, _) => true;
 
     public OsdMap Map => _maps[^1];
@@ -132,14 +126,7 @@ internal sealed class TestCluster
         var payload = new List<ReadOnlyMemory<byte>>();
         PgMessageCodec.Encode(message, header, payload);
         byte[] data = [.. payload.SelectMany(static p => p.ToArray())];
-        var details = new ArrayBufferWriter<byte>();
-        if (!UsesLegacyProtocol)
-        {
-            PgMessageCodec.EncodeExtensions(message, details);
-        }
-
-        PgMessage decoded = PgMessageCodec.Decode(header.WrittenSpan, data, details.WrittenSpan);
-        _network.Enqueue((from, to, decoded with { ProtocolVersion = Math.Min(decoded.ProtocolVersion, ProtocolVersion) }));
+        _network.Enqueue((from, to, PgMessageCodec.Decode(header.WrittenSpan, data)));
     }
 
     public void Defer(Action action) => _later.Enqueue(action);

@@ -57,9 +57,13 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
     /// <summary>The reservations that were requested and not released.</summary>
     public HashSet<(PgId Pg, ReservationKind Side)> Reserved { get; } = [];
 
+    /// <summary>The newest protocol version that this OSD supports after its next start.</summary>
+    public uint ProtocolVersion { get; set; } = PgProtocol.Newest;
+
     public PlacementGroup this[PgId pg] => Pgs[pg];
 
-    public PgEnvironment Environment => new(Id, Store, cluster.GetMapping, cluster.Options) { Allocate = _buffers.Allocate };
+    public PgEnvironment Environment =>
+        new(Id, Store, cluster.GetMapping, cluster.Options with { ProtocolVersion = ProtocolVersion }) { Allocate = _buffers.Allocate };
 
     public void Create(PgId pg)
     {

@@ -78,18 +78,13 @@ public sealed class ObjectChangesTests
     }
 
     [Fact]
-    public void An_entry_round_trips_with_its_changes_and_one_from_an_older_release_without_them()
+    public void An_entry_round_trips_with_its_changes()
     {
         LogEntry entry = CreateEntry(7, 3, new DataRange(4096, 8192), new DataRange(1 << 20, DataRange.Unbounded));
         byte[] bytes = Encode(entry);
         var reader = new ByteReader(bytes);
-        Assert.Equal(entry, LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref reader));
+        Assert.Equal(entry, PgCodec.ReadLogEntry(ref reader));
         reader.EnsureFullyConsumed();
-
-        reader = new ByteReader(bytes.AsSpan(0, bytes.Length - EncodeDetails(entry).Length));
-        Assert.Equal(
-            entry with { Changes = ObjectChanges.All },
-            LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref reader));
     }
 
     /// <summary>An object and its snapshots are one unit, so a change to the snapshots must not be ignored.</summary>
@@ -98,7 +93,7 @@ public sealed class ObjectChangesTests
         Assert.Throws<MalformedDataException>(static () =>
         {
             var reader = new ByteReader([8, 0]);
-            LogEntryExtensionCodec.ReadChanges(ref reader);
+            ObjectChangesCodec.ReadChanges(ref reader);
         });
 
     private static LogEntry CreateEntry(ulong version, ulong prior, params DataRange[] data) =>
@@ -108,13 +103,6 @@ public sealed class ObjectChangesTests
     {
         var buffer = new ArrayBufferWriter<byte>();
         PgCodec.Write(new ByteWriter(buffer), entry);
-        return [.. buffer.WrittenSpan, .. EncodeDetails(entry)];
-    }
-
-    private static byte[] EncodeDetails(LogEntry entry)
-    {
-        var buffer = new ArrayBufferWriter<byte>();
-        LogEntryExtensionCodec.Write(new ByteWriter(buffer), entry);
         return buffer.WrittenSpan.ToArray();
     }
 

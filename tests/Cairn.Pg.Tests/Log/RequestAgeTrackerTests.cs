@@ -56,19 +56,5 @@ public sealed class RequestAgeTrackerTests
         Assert.False(times.CanDetectDupsWithin(1_000));
     }
 
-    [Fact]
-    public void A_log_from_an_older_release_is_dated_by_wall_clock_minus_the_maximum_skew()
-    {
-        const long Day = 86_400_000;
-        RequestAgeTracker times = CreateTracker(0, unixMs: Day);
-        times.Merge(new LogSegment(Eversion.Zero, Eversion.Zero, [], []) { LastTrimmedUnixMs = Day - 60_000 });
-        Assert.True(times.CanDetectDupsWithin(40_000));
-        Assert.False(times.CanDetectDupsWithin(50_000));
-
-        times = CreateTracker(0, unixMs: Day);
-        times.Merge(new LogSegment(Eversion.Zero, Eversion.Zero, [], []) { LastTrimmedUnixMs = Day + 60_000 });
-        Assert.False(times.CanDetectDupsWithin(1));
-    }
-
-    private static RequestAgeTracker CreateTracker(long nowMs, long unixMs = 0) => new() { Now = new PgTime(nowMs, unixMs) };
+    private static RequestAgeTracker CreateTracker(long nowMs) => new() { Now = new PgTime(nowMs, 0) };
 }

@@ -7,6 +7,7 @@ using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
+using Google.Protobuf;
 using static Cairn.Pg.Tests.Log.LogMergerTests;
 
 namespace Cairn.Pg.Tests.Messages;
@@ -62,18 +63,37 @@ public sealed class PgMessageCodecTests
     }
 
     [Fact]
-    public void The_extents_of_a_push_are_in_the_details_and_absent_for_older_releases()
+    public void The_extents_of_a_push_round_trip()
     {
         var sent = new Push(
             Id("a"), V(1, 9), 3, 90, TransferCursor.Start, null, [new DataPart(0, new byte[90])], [], [])
         {
             Pg = Pg, Epoch = Epoch, Extents = [new DataRange(4, 9), new DataRange(70, 71)],
         };
-        var details = new ArrayBufferWriter<byte>();
-        PgMessageCodec.EncodeExtensions(sent, details);
-        byte[] header = Encode(sent, out byte[] payload);
-        Assert.Equal(sent.Extents, ((Push)PgMessageCodec.Decode(header, payload, details.WrittenSpan)).Extents);
-        Assert.Empty(((Push)PgMessageCodec.Decode(header, payload)).Extents);
+        Assert.Equal(sent.Extents, ((Push)RoundTrip(sent)).Extents);
+    }
+
+    [Fact]
+    public void A_log_round_trips_with_the_senders_results_and_ages_of_its_requests()
+    {
+        ByteString results = ByteString.CopyFromUtf8("results");
+        LogEntry entry = Modify("a", 16, 3, V(16, 2)) with { Request = new RequestId(1, 3, Sender: 7), Results = results };
+
+        // The second dup starts with the same byte as the results of the first one would.
+        DupEntry[] dups = [new(V(16, 1), new RequestId(1, 1, Sender: 8)), new(V(16, 2), new RequestId(1, 2, Sender: 9), Results: results)];
+        LogSegment sent = new(V(16, 2), V(16, 3), [entry], dups) { Ages = [new RequestAge(0, 90_001), new RequestAge(3, 17)] };
+
+        var decoded = (PgLogReply)RoundTrip(new PgLogReply(new PgInfo { Pg = Pg }, sent, []) { Pg = Pg, Epoch = Epoch });
+        Assert.Equal(sent.Entries, decoded.Log.Entries);
+        Assert.Equal(sent.Dups, decoded.Log.Dups);
+        Assert.Equal(sent.Ages, decoded.Log.Ages);
+    }
+
+    [Fact]
+    public void A_peer_whose_protocol_version_is_too_old_is_rejected()
+    {
+        PgActivateAck sent = new(Epoch) { Pg = Pg, Epoch = Epoch, ProtocolVersion = PgProtocol.Oldest - 1 };
+        Assert.Throws<MalformedDataException>(() => RoundTrip(sent));
     }
 
     [Fact]

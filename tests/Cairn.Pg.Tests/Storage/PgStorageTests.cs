@@ -119,14 +119,18 @@ public sealed class PgStorageTests
     }
 
     [Fact]
-    public void A_repeated_split_removes_a_partial_log_stored_by_an_older_release()
+    public void Dups_and_request_ages_are_read_as_release_0_1_stored_them()
     {
-        Submit(new StoreTransaction().Add(new SetMeta("log.00000003.0000000000000001", new byte[] { 2 }))); // It is even truncated.
-        var transaction = new StoreTransaction();
-        PgStorage.AddLogRewrite(transaction, PgLog.From(new LogSegment(V(3, 1), V(3, 2), [CreateEntry(V(3, 2))], [])), new MissingSet());
-        SaveInfo(V(3, 2), V(3, 1), objects: 1, bytes: 10, transaction);
-        Assert.Equal([V(3, 2)], ReadEntryVersions());
-        Assert.Null(PgStorage.ConvertLegacyLog(_store, Pg));
+        byte[] dupWithoutSender = [2, 3, 1, 9, 0, 0, 0, 0, 0, 0, 0, 4, 0];
+        byte[] wallClockThenAges = [0x80, 0x80, 0x01, 0, 100];
+        StoreTransaction transaction = new StoreTransaction()
+            .Add(new SetLog(V(3, 1), dupWithoutSender))
+            .Add(new SetMeta(MetaKeys.TrimmedAges, wallClockThenAges));
+        SaveInfo(head: V(3, 1), tail: V(3, 1), objects: 0, bytes: 0, transaction);
+
+        PgLog log = PgStorage.Read(_store, Pg).Log;
+        Assert.Equal(new DupEntry(V(3, 1), new RequestId(9, 4)), Assert.Single(log.ListDups()));
+        Assert.Equal(new RequestAge(UpTo: 0, AgeMs: 50), log.Ages[0]);
     }
 
     private static StoreTransaction CreateDupTransaction(Eversion version)

@@ -63,7 +63,7 @@ public sealed class ContinuousReplicaChecker : IChecker
             SimOsd osd = simCluster.Osds[replica.Value];
             bool isInSameInterval = osd.Process?.Find(pg.Id) is { } host && host.Group.Interval.Since == pg.Interval.Since;
             if (isInSameInterval && osd.Disk.Store.Content.TryGetValue(pg.Id, out ModelCollection? copy)
-                && ReplicaChecker.FindDifference(simCluster, first, copy) is { } difference)
+                && ReplicaChecker.FindDifference(first, copy) is { } difference)
             {
                 _violations.Add(new Violation("replicas are equal",
                     FormattableString.Invariant(

@@ -57,7 +57,7 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
             }
 
             StoredPg stored = PgStorage.Read(store, copy);
-            IEnumerable<string> differences = first is null ? [] : Compare(first, stored.Log, simCluster.Options.OlderReleaseShare > 0);
+            IEnumerable<string> differences = first is null ? [] : Compare(first, stored.Log);
             foreach (string problem in CheckReplica(store, copy, stored).Concat(differences))
             {
                 yield return $"{osd}: {problem}";
@@ -66,10 +66,16 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
             first ??= stored.Log;
         }
 
+        if (first is null)
+        {
+            yield break;
+        }
+
+        // The history has the ids as the clients sent them, which is without a sender.
+        HashSet<RequestId> logged = [.. GetEntries(first).Select(static entry => entry.Request with { Sender = 0 })];
         foreach (Operation operation in acknowledged)
         {
-            bool isKnown = first is null || first.TryFindRequest(operation.Id, out _);
-            if (!isKnown && operation.Reply!.Version > first!.Tail)
+            if (!logged.Contains(operation.Id) && operation.Reply!.Version > first.Tail)
             {
                 yield return $"the log does not contain {OperationFormatter.Format(operation)}";
             }
@@ -118,7 +124,7 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
         }
     }
 
-    private static IEnumerable<string> Compare(PgLog first, PgLog other, bool hasOlderRelease)
+    private static IEnumerable<string> Compare(PgLog first, PgLog other)
     {
         if (first.Head != other.Head)
         {
@@ -126,17 +132,13 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
         }
 
         Eversion tail = first.Tail > other.Tail ? first.Tail : other.Tail;
-        var left = GetEntries(first).Where(e => e.Version > tail).Select(e => hasOlderRelease ? WithoutDetails(e) : e);
-        var right = GetEntries(other).Where(e => e.Version > tail).Select(e => hasOlderRelease ? WithoutDetails(e) : e);
+        var left = GetEntries(first).Where(e => e.Version > tail);
+        var right = GetEntries(other).Where(e => e.Version > tail);
         if (!left.SequenceEqual(right))
         {
             yield return $"its log differs from the primary's after {tail}";
         }
     }
-
-    /// <summary>Returns the entry as it is after an older release has forwarded it.</summary>
-    private static LogEntry WithoutDetails(LogEntry entry) =>
-        entry with { Changes = ObjectChanges.All, Request = entry.Request with { Sender = 0 } };
 
     private static IEnumerable<LogEntry> GetEntries(PgLog log) => Enumerable.Range(0, log.Count).Select(i => log[i]);
 }

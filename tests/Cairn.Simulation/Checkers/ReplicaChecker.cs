@@ -46,16 +46,15 @@ public sealed class ReplicaChecker : IChecker
             {
                 yield return new Violation("replicas are equal", $"pg {pg}: {osd} is in its acting set but has no replica");
             }
-            else if (FindDifference(simCluster, first, copy) is { } difference)
+            else if (FindDifference(first, copy) is { } difference)
             {
                 yield return new Violation("replicas are equal", $"pg {pg}: {mapping.ActingPrimary} and {osd} differ: {difference}");
             }
         }
     }
 
-    internal static string? FindDifference(SimCluster simCluster, ModelCollection a, ModelCollection b)
+    internal static string? FindDifference(ModelCollection a, ModelCollection b)
     {
-        bool areHolesReplicated = simCluster.Options.OlderReleaseShare == 0; // Older releases do not replicate holes.
         foreach (var id in a.Objects.Keys.Union(b.Objects.Keys))
         {
             ModelObject? left = a.Objects.GetValueOrDefault(id), right = b.Objects.GetValueOrDefault(id);
@@ -64,7 +63,7 @@ public sealed class ReplicaChecker : IChecker
                 return $"object {id}: {Describe(left)} and {Describe(right)}";
             }
 
-            if (areHolesReplicated && !left!.IsStored.SequenceEqual(right!.IsStored))
+            if (!left!.IsStored.SequenceEqual(right!.IsStored))
             {
                 return $"object {id}: allocated ranges differ: {DescribeStored(left)} and {DescribeStored(right)}";
             }

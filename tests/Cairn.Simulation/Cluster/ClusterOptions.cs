@@ -50,9 +50,6 @@ public sealed record ClusterOptions
     /// </summary>
     public double ResetShare { get; init; }
 
-    /// <summary>The fraction of processes that run an older release, as during an upgrade.</summary>
-    public double OlderReleaseShare { get; init; }
-
     /// <summary>Whether OSDs send PG statistics to the monitor over the network. Only its safety checks need them.</summary>
     public bool ReportsPgStats { get; init; }
 

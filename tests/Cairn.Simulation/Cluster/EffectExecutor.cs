@@ -33,7 +33,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
     public void SendTo(OsdId to, PgMessage message)
     {
         simCluster.Coverage.Count("message", MessageCoverage.Classify(message));
-        if (process.Map.GetOsd(to) is not { Up: true } state)
+        if (process.Map.GetOsd(to) is not { Up: true })
         {
             return; // There is no address to send to.
         }
@@ -44,9 +44,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
         }
 
         SimOsd target = simCluster.Osds[to.Value];
-        bool isOlder = process.IsOlderRelease
-            || (target.Process is { IsOlderRelease: true } targetProcess && targetProcess.NetworkAddress == state.DataAddress);
-        PgMessage copy = WireCopy.Create(message, isOlder);
+        PgMessage copy = WireCopy.Create(message);
         OsdId from = simOsd.Id;
         simCluster.Network.Send(simOsd.Address, target.Address, () => target.Run(() => target.Process!.OnMessage(from, copy)));
         if (random.NextBool(StaleDuplicateShare))

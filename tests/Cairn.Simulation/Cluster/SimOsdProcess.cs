@@ -51,7 +51,6 @@ public sealed class SimOsdProcess
         _monotonicStartMs = random.NextInRange(0, 1_000_000_000);
         _drift = random.NextInRange(-DriftMaxPerMille, DriftMaxPerMille);
         _startUs = simCluster.Events.NowUs;
-        IsOlderRelease = simCluster.Options.OlderReleaseShare > 0 && random.NextBool(simCluster.Options.OlderReleaseShare);
         Environment = new PgEnvironment(simOsd.Id, simOsd.Disk.Store, simCluster.PlacementCache.Map, simCluster.Options.Pg)
         {
             Allocate = Buffers.Allocate,
@@ -66,9 +65,6 @@ public sealed class SimOsdProcess
     public BufferLender Buffers { get; } = new();
 
     public PgEnvironment Environment { get; }
-
-    /// <summary>Whether it runs an older release, which neither understands nor sends newer message fields.</summary>
-    public bool IsOlderRelease { get; }
 
     public OsdMapWindow Maps { get; }
 

@@ -1,5 +1,4 @@
 using System.Buffers;
-using Cairn.Common;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.DataPlane.Wire;
 using Cairn.Objects;
@@ -14,21 +13,12 @@ namespace Cairn.Simulation.Network;
 /// </summary>
 public static class WireCopy
 {
-    /// <param name="isOlder">Whether one of the two ends runs an older release.</param>
-    public static PgMessage Create(PgMessage message, bool isOlder)
+    public static PgMessage Create(PgMessage message)
     {
-        bool needsNewerRelease = message is RepOp { Have: not null } || (message is Push push && push.Since != Eversion.Zero);
-        Invariant.Require(!isOlder || !needsNewerRelease, $"an older release would misinterpret {message}");
         var header = new ArrayBufferWriter<byte>(256);
         var payload = new List<ReadOnlyMemory<byte>>();
         PgMessageCodec.Encode(message, header, payload);
-        var details = new ArrayBufferWriter<byte>();
-        if (!isOlder)
-        {
-            PgMessageCodec.EncodeExtensions(message, details);
-        }
-
-        return PgMessageCodec.Decode(header.WrittenSpan, Join(payload), details.WrittenSpan);
+        return PgMessageCodec.Decode(header.WrittenSpan, Join(payload));
     }
 
     public static OsdOp Create(OsdOpFrame request) => ((OsdOpFrame)Encode(request).Decode()).Op;

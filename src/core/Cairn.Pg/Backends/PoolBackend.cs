@@ -120,7 +120,7 @@ internal abstract class PoolBackend
     /// <summary>Builds one chunk of an object from this copy. It needs <see cref="CompletePush"/> on the primary.</summary>
     /// <param name="callback">Receives the push, or null and the reason why it cannot be built.</param>
     public abstract void BuildPush(
-        ObjectId id, Eversion version, DeltaBase since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback);
+        ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback);
 
     /// <summary>Turns a chunk that any copy has built into one for this target.</summary>
     /// <inheritdoc cref="BuildPush"/>

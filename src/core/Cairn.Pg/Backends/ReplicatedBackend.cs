@@ -31,32 +31,25 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
 
     public override ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies)
     {
-        // If the primary will run an older release, choose as it would. Otherwise it would hand the role straight back, in an endless
-        // loop.
-        bool SupportsDeltaRecovery(PeerId osd) => osd == pg.Whoami || pg.Peers[osd].ProtocolVersion >= PgProtocol.DeltaRecovery;
-        PeerId? found = ActingChoice.FindBestInfo(copies, pg.Whoami);
-        found = found is { } candidate && !SupportsDeltaRecovery(candidate)
-            ? ActingChoice.FindBestInfo(copies, pg.Whoami, preferNoMissing: false)
-            : found;
-        return found is { } authority
-            ? ActingChoice.Calculate(
-                authority, copies, pg.Interval, pg.Pool.Size, SupportsDeltaRecovery(authority) ? pg.Options.MaxPrimaryBehind : int.MaxValue)
-            : null;
+        if (ActingChoice.FindBestInfo(copies, pg.Whoami) is not { } authority)
+        {
+            return null;
+        }
+
+        return ActingChoice.Calculate(authority, copies, pg.Interval, pg.Pool.Size, pg.Options.MaxPrimaryBehind);
     }
 
     /// <summary>
     /// Whether an object may be written while some replicas are missing it. At least min_size acting OSDs, and no fewer than two, must have
-    /// a complete copy; otherwise the write waits for recovery. It also waits if any peer runs an older release, which as the next primary
-    /// might choose the log of a replica that has the write's log entry but not its data.
+    /// a complete copy; otherwise the write waits for recovery.
     /// </summary>
     public override bool CanWriteDegraded(ObjectId id)
     {
         int completeCopies = pg.Interval.ActingCount;
-        bool isDegraded = false, isAnyOlder = false;
+        bool isDegraded = false;
         foreach (PeerId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
-            isAnyOlder |= peer.ProtocolVersion < PgProtocol.DeltaRecovery;
             if (!peer.Missing!.Contains(id))
             {
                 continue;
@@ -71,7 +64,7 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
             completeCopies -= pg.BackfillTargets.Contains(osd) ? 0 : 1;
         }
 
-        return !isDegraded || (!isAnyOlder && completeCopies >= Math.Max(2, pg.Pool.MinSize));
+        return !isDegraded || completeCopies >= Math.Max(2, pg.Pool.MinSize);
     }
 
     [Borrows(Until.RequestEnds)]
@@ -114,7 +107,7 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
     }
 
     public override void BuildPush(
-        ObjectId id, Eversion version, DeltaBase since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback) =>
+        ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback) =>
         PushBuilder.Build(pg, id, version, since, ahead, from, callback);
 
     public override ScrubEntry AddToDigest(ScrubEntry entry, ulong seed, ulong offset, ReadOnlyMemory<byte> data) =>

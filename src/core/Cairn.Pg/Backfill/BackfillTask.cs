@@ -267,7 +267,7 @@ internal sealed class BackfillTask
             return false;
         }
 
-        Eversion since = _target.ProtocolVersion >= PgProtocol.DeltaRecovery ? remote?.Version ?? Eversion.Zero : Eversion.Zero;
+        Eversion since = remote?.Version ?? Eversion.Zero;
         if (remote?.Version != local.Version && TryPushClones(local.Object, since))
         {
             return false;

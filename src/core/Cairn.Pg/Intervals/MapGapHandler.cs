@@ -21,7 +21,7 @@ internal static class MapGapHandler
         PastIntervals past = stored.Past.Add(PastInterval.CreateUnknown(history.SameIntervalSince, last));
         history = history with { SameIntervalSince = last, SameUpSince = last, SamePrimarySince = last };
         Pool pool = oldest.Pools.GetValueOrDefault(stored.Info.Pg.Pool) ?? CreatePlaceholderPool(stored);
-        pool = pool with { PgNum = stored.PgNum > 0 ? stored.PgNum : pool.PgNum };
+        pool = pool with { PgNum = stored.PgNum };
         return (
             stored with { Info = stored.Info with { History = history }, Epoch = last, Past = past },
             oldest with { Epoch = last, Pools = oldest.Pools.SetItem(pool.Id, pool) });

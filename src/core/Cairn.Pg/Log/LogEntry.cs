@@ -36,7 +36,7 @@ public sealed record LogEntry(
     LogEntryKind Kind, ObjectId Object, Eversion Version, Eversion PriorVersion, RequestId Request, long ModifiedUnixMs,
     OpStatus Status = OpStatus.Ok)
 {
-    /// <summary>The parts of the object that changed. An entry from an older release is treated as changing everything.</summary>
+    /// <summary>The parts of the object that changed.</summary>
     public ObjectChanges Changes { get; init; } = ObjectChanges.All;
 
     /// <summary>The encoded results of the request's steps, or null if it has none or they are too large.</summary>

@@ -10,13 +10,7 @@ namespace Cairn.Pg.Log;
 /// <param name="Dups">The requests that are older than the entries, for detecting resends.</param>
 public sealed record LogSegment(Eversion Tail, Eversion Head, IReadOnlyList<LogEntry> Entries, IReadOnlyList<DupEntry> Dups)
 {
-    /// <summary>
-    /// The time of the newest request that has been trimmed from the dups, by the sender's wall clock, or 0 if none has been.
-    /// </summary>
-    /// <remarks>This is for older releases, which do not support <see cref="Ages"/>.</remarks>
-    public long LastTrimmedUnixMs { get; init; }
-
-    /// <summary>The ages of the requests. It is empty if an older release sent the log, or if the log has no requests.</summary>
+    /// <summary>The ages of the requests. It is empty if the log has no requests.</summary>
     public IReadOnlyList<RequestAge> Ages { get; init; } = [];
 }
 

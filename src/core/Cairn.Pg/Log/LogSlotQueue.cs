@@ -83,8 +83,8 @@ internal sealed class LogSlotQueue
         PgCodec.Write(writer, entry.Object); // The id comes first, so that searches can match a prefix.
         PgCodec.Write(writer, entry.PriorVersion);
         writer.WriteVarInt(entry.ModifiedUnixMs);
-        LogEntryExtensionCodec.Write(writer, entry.Changes);
-        LogEntryExtensionCodec.WriteOmapKeys(writer, entry.Changes);
+        ObjectChangesCodec.Write(writer, entry.Changes);
+        ObjectChangesCodec.WriteOmapKeys(writer, entry.Changes);
         _overflowBytes += block.OverflowLength - at;
         Add(entry.ToDup(), entry.Kind, at);
     }
@@ -97,9 +97,9 @@ internal sealed class LogSlotQueue
         Eversion prior = PgCodec.ReadEversion(ref reader);
         LogEntry entry = new(slot.Kind, id, slot.Version, prior, slot.Request, reader.ReadVarInt(), slot.Status)
         {
-            Changes = LogEntryExtensionCodec.ReadChanges(ref reader), Results = ReadDup(index).Results,
+            Changes = ObjectChangesCodec.ReadChanges(ref reader), Results = ReadDup(index).Results,
         };
-        return LogEntryExtensionCodec.ReadOmapKeys(entry, ref reader);
+        return ObjectChangesCodec.ReadOmapKeys(entry, ref reader);
     }
 
     public DupEntry ReadDup(int index) => GetSlot(index).ToDup() is var dup && _results.Count == 0
@@ -118,7 +118,7 @@ internal sealed class LogSlotQueue
             for (uint index = position - _droppedCount; index < (uint)Count;)
             {
                 ref LogSlot slot = ref GetSlot((int)index);
-                if (slot.Request.IsSameRequest(request))
+                if (slot.Request == request)
                 {
                     found = ReadDup((int)index);
                     return true;

@@ -42,8 +42,8 @@ internal sealed class PgLog
         set => _ageTracker.Now = value;
     }
 
-    /// <inheritdoc cref="LogSegment.LastTrimmedUnixMs"/>
-    public long LastTrimmedUnixMs => _ageTracker.LastTrimmedUnixMs;
+    /// <inheritdoc cref="RequestAgeTracker.HasUntrackedRequests"/>
+    public bool HasUntrackedRequests => _ageTracker.HasUntrackedRequests;
 
     /// <summary>How long ago the log's requests were executed, including those that are no longer tracked.</summary>
     public IReadOnlyList<RequestAge> Ages => _ageTracker.ListAges();
@@ -157,6 +157,11 @@ internal sealed class PgLog
     /// </summary>
     public ObjectChanges GetChangesBetween(ObjectId id, Eversion older, Eversion newer)
     {
+        if (older == Eversion.Zero)
+        {
+            return ObjectChanges.All;
+        }
+
         var union = new ObjectChangesBuilder();
         for (Eversion at = newer; at != older;)
         {
@@ -192,7 +197,6 @@ internal sealed class PgLog
         int index = IndexAtOrBefore(since);
         return new LogSegment(index >= 0 ? GetVersionAt(index) : Tail, Head, GetEntriesFrom(index + 1), ListDups())
         {
-            LastTrimmedUnixMs = LastTrimmedUnixMs,
             Ages = Ages,
         };
     }

@@ -22,9 +22,6 @@ internal sealed class RequestAgeTracker
     /// <summary>Marks are thinned out at this count. About 100 remain for a log that covers a day.</summary>
     private const int MaxMarks = 160;
 
-    /// <summary>Older releases only send wall clock times. We assume that their hosts' clocks differ by less than this.</summary>
-    private const long MaxLegacySkewMs = 10_000;
-
     private const long NeverMs = long.MinValue / 2;
 
     /// <summary>Each mark records that all requests up to a version had been executed by a given time. Both fields ascend.</summary>
@@ -34,10 +31,8 @@ internal sealed class RequestAgeTracker
 
     public PgTime Now { get; set; }
 
-    /// <summary>
-    /// The wall clock time at which the newest untracked request was executed, for older releases; 0 if all requests are still tracked.
-    /// </summary>
-    public long LastTrimmedUnixMs => _lastTrimmedAtMs is { } atMs ? Math.Max(1, Now.UnixMs - (Now.MonotonicMs - atMs)) : 0;
+    /// <summary>Whether the log has dropped any request.</summary>
+    public bool HasUntrackedRequests => _lastTrimmedAtMs is not null;
 
     /// <summary>Whether every executed request that was first sent this long ago or more recently is still tracked.</summary>
     public bool CanDetectDupsWithin(long ageMs) =>
@@ -97,7 +92,7 @@ internal sealed class RequestAgeTracker
     /// <summary>Merges in the request ages of another replica's log, or of this replica's stored log.</summary>
     public void Merge(LogSegment log)
     {
-        foreach (RequestAge age in log.Ages.Count > 0 ? log.Ages : GetAgesFromWallClock(log))
+        foreach (RequestAge age in log.Ages)
         {
             long atMs = Now.MonotonicMs - Math.Max(0, age.AgeMs);
             if (age.UpTo == 0)
@@ -151,22 +146,4 @@ internal sealed class RequestAgeTracker
 
         _marks.RemoveRange(0, kept);
     }
-
-    /// <summary>
-    /// Derives ages from a log that an older release sent or stored. Its only time information is the wall clock of the primary at the
-    /// time.
-    /// </summary>
-    private IEnumerable<RequestAge> GetAgesFromWallClock(LogSegment log)
-    {
-        if (log.LastTrimmedUnixMs != 0)
-        {
-            yield return new RequestAge(0, GetAgeSince(log.LastTrimmedUnixMs));
-            foreach (LogEntry entry in log.Entries)
-            {
-                yield return new RequestAge(entry.Version.Version, GetAgeSince(entry.ModifiedUnixMs));
-            }
-        }
-    }
-
-    private long GetAgeSince(long unixMs) => Math.Max(0, Now.UnixMs - unixMs - MaxLegacySkewMs);
 }

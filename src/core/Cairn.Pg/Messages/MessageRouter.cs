@@ -70,7 +70,11 @@ internal sealed class MessageRouter(PgCore pg)
                 pg.State.OnLogReply(from, log);
                 break;
             case PgActivate activate:
-                pg.PrimaryProtocolVersion = from == pg.Interval.Primary ? activate.ProtocolVersion : pg.PrimaryProtocolVersion;
+                if (from == pg.Interval.Primary)
+                {
+                    pg.PrimaryProtocolVersion = pg.NegotiateProtocolVersion(activate);
+                }
+
                 pg.State.OnActivate(from, activate);
                 break;
             case PgActivateAck ack when pg.IsPrimary:
@@ -95,7 +99,7 @@ internal sealed class MessageRouter(PgCore pg)
     {
         if (pg.Peers.TryGet(from, out Peer? peer))
         {
-            peer.ProtocolVersion = ack.ProtocolVersion;
+            peer.ProtocolVersion = pg.NegotiateProtocolVersion(ack);
         }
     }
 

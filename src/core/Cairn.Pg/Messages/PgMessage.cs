@@ -25,14 +25,16 @@ public abstract record PgMessage
     public required Epoch Epoch { get; init; }
 
     /// <summary>
-    /// The sender's protocol version (see <see cref="PgProtocol"/>), included in peering messages and pulls. 0 for an older release.
-    /// </summary>
-    public uint ProtocolVersion { get; init; }
-
-    /// <summary>
     /// Whether an OSD that does not have the PG must create it to handle the message (see <see cref="PlacementGroup.CreateForMessage"/>).
     /// </summary>
     public virtual bool CreatesPg => false;
+}
+
+/// <summary>A peering message that announces the sender's protocol version.</summary>
+public abstract record VersionedPgMessage : PgMessage
+{
+    /// <summary>The newest <see cref="PgProtocol"/> version that the receiver may use with the sender.</summary>
+    public uint ProtocolVersion { get; init; } = PgProtocol.Oldest;
 }
 
 public enum QueryKind : byte
@@ -52,7 +54,7 @@ public readonly record struct LeaseBound(OsdId Holder, long RemainingMs);
 
 /// <summary>Reports a replica's info to the primary.</summary>
 /// <param name="Leases">Primaries of past intervals that might still serve reads, as far as the sender knows.</param>
-public sealed record PgNotify(PgInfo Info, PastIntervals PastIntervals, IReadOnlyList<LeaseBound> Leases) : PgMessage
+public sealed record PgNotify(PgInfo Info, PastIntervals PastIntervals, IReadOnlyList<LeaseBound> Leases) : VersionedPgMessage
 {
     public override bool CreatesPg => !Info.IsEmpty;
 }
@@ -79,14 +81,14 @@ public sealed record PgLogReply(PgInfo Info, LogSegment Log, IReadOnlyList<Missi
 /// </param>
 public sealed record PgActivate(
     PgInfo Info, PastIntervals PastIntervals, LogSegment Log, bool StartsBackfill, IReadOnlyList<LeaseBound> Leases,
-    Epoch Started) : PgMessage
+    Epoch Started) : VersionedPgMessage
 {
     public override bool CreatesPg => true;
 }
 
 /// <summary>Acknowledges that the replica has durably stored the activation.</summary>
 /// <param name="Started">The value from the <see cref="PgActivate"/> that this acknowledges.</param>
-public sealed record PgActivateAck(Epoch Started) : PgMessage;
+public sealed record PgActivateAck(Epoch Started) : VersionedPgMessage;
 
 /// <summary>Announces that all members of the PG have been activated, or that the PG has become clean.</summary>
 public sealed record PgHistoryUpdate(PgHistory History) : PgMessage;

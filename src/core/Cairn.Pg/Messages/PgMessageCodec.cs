@@ -2,7 +2,6 @@ using System.Buffers;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Pg.Backends.Erasure;
-using Cairn.Pg.Log;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg.Messages;
@@ -14,7 +13,7 @@ namespace Cairn.Pg.Messages;
 /// <remarks>The header contains the version, tag, PG and epoch, then the fields in order. Numbers are LEB128 varints.</remarks>
 public static class PgMessageCodec
 {
-    private const byte Version = 1;
+    private const byte Version = 2;
 
     public static void Encode(PgMessage message, IBufferWriter<byte> header, ICollection<ReadOnlyMemory<byte>> payload)
     {
@@ -33,65 +32,16 @@ public static class PgMessageCodec
         {
             PgMessageEncoder.Encode(message, writer, header, payload);
         }
-    }
 
-    /// <summary>
-    /// Encodes the fields that older releases do not know. They are kept outside the header, because those releases reject trailing bytes
-    /// in it. They are the sender's protocol version (<see cref="PgProtocol"/>), the details of each log entry in order, the senders of the
-    /// dups, and any other fields added since. Most messages have none.
-    /// </summary>
-    public static void EncodeExtensions(PgMessage message, IBufferWriter<byte> details)
-    {
-        LogSegment? log = GetLog(message);
-        if (log is null && message is not (RepOp or PgNotify or PgActivateAck or Pull or Push))
+        if (message is VersionedPgMessage versioned)
         {
-            return;
-        }
-
-        var writer = new ByteWriter(details);
-        writer.WriteVarUInt(PgProtocol.Newest);
-        if (message is RepOp op)
-        {
-            LogEntryExtensionCodec.Write(writer, op.Entry);
-            if (op.Have is { } have)
-            {
-                PgCodec.Write(writer, have);
-            }
-        }
-        else if (message is Pull pull)
-        {
-            PgCodec.Write(writer, pull.Since);
-        }
-        else if (message is Push push)
-        {
-            LogEntryExtensionCodec.Write(writer, push.Extents);
-            PgCodec.Write(writer, push.Newest);
-            LogEntryExtensionCodec.WriteKeys(writer, push.RemovedOmapKeys);
-        }
-        else if (log is not null)
-        {
-            foreach (LogEntry entry in log.Entries)
-            {
-                LogEntryExtensionCodec.Write(writer, entry);
-            }
-
-            foreach (DupEntry dup in log.Dups)
-            {
-                writer.WriteUInt32(dup.Request.Sender);
-            }
-
-            foreach ((int index, DupEntry dup) in log.Dups.Index().Where(static d => d.Item.Results is not null))
-            {
-                LogEntryExtensionCodec.WriteResults(writer, dup.Results);
-                writer.WriteVarUInt((ulong)index);
-            }
+            writer.WriteVarUInt(versioned.ProtocolVersion);
         }
     }
 
     /// <param name="payload">The contiguous data after the header. The message's data are slices of it.</param>
-    /// <param name="details">Empty if an older release sent the message.</param>
     /// <exception cref="MalformedDataException">The header or payload is truncated, too long, or otherwise invalid.</exception>
-    public static PgMessage Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload, ReadOnlySpan<byte> details = default)
+    public static PgMessage Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
     {
         var reader = new ByteReader(header);
         byte version = reader.ReadByte();
@@ -104,23 +54,30 @@ public static class PgMessageCodec
         Maps.PgId pg = PgCodec.ReadPgId(ref reader);
         ShardMessageCodec.Header? shardHeader = pg.Shard.IsValid ? ShardMessageCodec.ReadHeader(ref reader) : null;
         Maps.Epoch epoch = PgCodec.ReadEpoch(ref reader);
-        var detailsReader = new ByteReader(details);
-        uint protocolVersion = details.IsEmpty ? 0 : detailsReader.ReadVarUInt32();
         PgMessage message = (shardHeader is null ? null : ShardMessageCodec.TryDecode((PgMessageTag)tag, pg, epoch, ref reader, payload))
-            ?? PgMessageDecoder.Decode((PgMessageTag)tag, pg, epoch, ref reader, header, payload, detailsReader);
+            ?? PgMessageDecoder.Decode((PgMessageTag)tag, pg, epoch, ref reader, header, payload);
+        if (message is VersionedPgMessage versioned)
+        {
+            message = versioned with { ProtocolVersion = ReadProtocolVersion(ref reader) };
+        }
+
         if (message is not RepOp)
         {
             reader.EnsureFullyConsumed(); // For a RepOp, decoding the transaction has checked this.
         }
 
-        message = shardHeader?.ApplyTo(message) ?? message;
-        return message is PgNotify or PgActivate or PgActivateAck or Pull ? message with { ProtocolVersion = protocolVersion } : message;
+        return shardHeader?.ApplyTo(message) ?? message;
     }
 
-    private static LogSegment? GetLog(PgMessage message) => message switch
+    private static uint ReadProtocolVersion(ref ByteReader reader)
     {
-        PgActivate activate => activate.Log,
-        PgLogReply reply => reply.Log,
-        _ => null,
-    };
+        uint version = reader.ReadVarUInt32();
+        if (version < PgProtocol.Oldest)
+        {
+            throw new MalformedDataException(
+                $"the peer uses PG protocol version {version}, but this release requires at least {PgProtocol.Oldest}; upgrade the peer");
+        }
+
+        return version;
+    }
 }

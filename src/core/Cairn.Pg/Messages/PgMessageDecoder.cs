@@ -25,8 +25,7 @@ internal static class PgMessageDecoder
         Epoch epoch,
         ref ByteReader reader,
         ReadOnlySpan<byte> header,
-        ReadOnlyMemory<byte> payload,
-        ByteReader details)
+        ReadOnlyMemory<byte> payload)
     {
         if (tag is not (PgMessageTag.RepOp or PgMessageTag.Push or PgMessageTag.PushChanges or PgMessageTag.PushState) && !payload.IsEmpty)
         {
@@ -42,42 +41,42 @@ internal static class PgMessageDecoder
                 Pg = pg, Epoch = epoch,
             },
             PgMessageTag.LogReply => new PgLogReply(
-                PgCodec.ReadInfo(ref reader), ReadLogSegment(ref reader, ref details), ReadList(ref reader, PgCodec.ReadMissing))
+                PgCodec.ReadInfo(ref reader), ReadLogSegment(ref reader), ReadList(ref reader, PgCodec.ReadMissing))
             {
                 Pg = pg, Epoch = epoch,
             },
-            PgMessageTag.Activate => ReadActivate(pg, epoch, ref reader, ref details),
+            PgMessageTag.Activate => ReadActivate(pg, epoch, ref reader),
             PgMessageTag.ActivateAck => new PgActivateAck(PgCodec.ReadEpoch(ref reader)) { Pg = pg, Epoch = epoch },
             PgMessageTag.HistoryUpdate => new PgHistoryUpdate(PgCodec.ReadHistory(ref reader)) { Pg = pg, Epoch = epoch },
             PgMessageTag.Remove => new PgRemove { Pg = pg, Epoch = epoch },
-            PgMessageTag.RepOp => ReadRepOp(pg, epoch, ref reader, header, payload, ref details),
-            PgMessageTag.RepOpReply => new RepOpReply(PgCodec.ReadEversion(ref reader), reader.Remaining > 0 && ReadBool(ref reader))
+            PgMessageTag.RepOp => ReadRepOp(pg, epoch, ref reader, header, payload),
+            PgMessageTag.RepOpReply => new RepOpReply(PgCodec.ReadEversion(ref reader), ReadBool(ref reader))
             {
                 Pg = pg, Epoch = epoch,
             },
             PgMessageTag.LeaseRequest => new LeaseRequest(reader.ReadVarInt()) { Pg = pg, Epoch = epoch },
             PgMessageTag.LeaseAck => new LeaseAck(reader.ReadVarInt()) { Pg = pg, Epoch = epoch },
-            _ => DecodeRecovery(tag, pg, epoch, ref reader, payload, ref details),
+            _ => DecodeRecovery(tag, pg, epoch, ref reader, payload),
         };
     }
 
     private static PgMessage DecodeRecovery(
-        PgMessageTag tag, PgId pg, Epoch epoch, ref ByteReader reader, ReadOnlyMemory<byte> payload, ref ByteReader details) => tag switch
+        PgMessageTag tag, PgId pg, Epoch epoch, ref ByteReader reader, ReadOnlyMemory<byte> payload) => tag switch
     {
         PgMessageTag.Pull => new Pull(
             PgCodec.ReadObjectId(ref reader), PgCodec.ReadEversion(ref reader), ReadCursor(ref reader), ReadBool(ref reader))
         {
             Pg = pg,
             Epoch = epoch,
-            Since = details.Remaining > 0 ? PgCodec.ReadEversion(ref details) : Eversion.Zero,
+            Since = PgCodec.ReadEversion(ref reader),
         },
         PgMessageTag.PullRefused => new PullRefused(PgCodec.ReadObjectId(ref reader), PgCodec.ReadEversion(ref reader), reader.ReadString())
         {
             Pg = pg, Epoch = epoch,
         },
-        PgMessageTag.Push => ReadPushExtensions(ReadPush(pg, epoch, ref reader, payload), ref details),
-        PgMessageTag.PushChanges or PgMessageTag.PushState => ReadPushExtensions(
-            ReadDeltaPush(pg, epoch, ref reader, payload, hasState: tag == PgMessageTag.PushState), ref details),
+        PgMessageTag.Push => ReadPushTrailer(ReadPush(pg, epoch, ref reader, payload), ref reader),
+        PgMessageTag.PushChanges or PgMessageTag.PushState => ReadPushTrailer(
+            ReadDeltaPush(pg, epoch, ref reader, payload, hasState: tag == PgMessageTag.PushState), ref reader),
         PgMessageTag.PushReply => new PushReply(
             PgCodec.ReadObjectId(ref reader), PgCodec.ReadEversion(ref reader), ReadCursor(ref reader))
         {
@@ -86,7 +85,7 @@ internal static class PgMessageDecoder
         PgMessageTag.ScrubRequest => new ScrubRequest(
             reader.ReadVarUInt(), ReadOptionalObjectId(ref reader), ReadOptionalObjectId(ref reader), ReadBool(ref reader))
         {
-            Pg = pg, Epoch = epoch, ClonesOnly = reader.Remaining > 0 && ReadBool(ref reader),
+            Pg = pg, Epoch = epoch, ClonesOnly = ReadBool(ref reader),
         },
         PgMessageTag.ScrubMap => new ScrubMap(reader.ReadVarUInt(), ReadList(ref reader, ReadScrubEntry)) { Pg = pg, Epoch = epoch },
         PgMessageTag.ScrubReport => new ScrubReport(PgCodec.ReadScrubFindings(ref reader)) { Pg = pg, Epoch = epoch },
@@ -107,15 +106,15 @@ internal static class PgMessageDecoder
         _ => throw new MalformedDataException($"unknown PG message type {(byte)tag}"),
     };
 
-    private static PgActivate ReadActivate(PgId pg, Epoch epoch, ref ByteReader reader, ref ByteReader details)
+    private static PgActivate ReadActivate(PgId pg, Epoch epoch, ref ByteReader reader)
     {
         PgInfo info = PgCodec.ReadInfo(ref reader);
         PastIntervals past = PgCodec.ReadPastIntervals(ref reader);
-        LogSegment log = ReadLogSegment(ref reader, ref details);
+        LogSegment log = ReadLogSegment(ref reader);
         bool startsBackfill = ReadBool(ref reader);
         List<LeaseBound> leases = ReadLeases(ref reader);
-        return new PgActivate(
-            info, past, log, startsBackfill, leases, reader.Remaining > 0 ? PgCodec.ReadEpoch(ref reader) : info.LastEpochStarted)
+        Epoch started = PgCodec.ReadEpoch(ref reader);
+        return new PgActivate(info, past, log, startsBackfill, leases, started)
         {
             Pg = pg,
             Epoch = epoch,
@@ -123,20 +122,21 @@ internal static class PgMessageDecoder
     }
 
     private static RepOp ReadRepOp(
-        PgId pg, Epoch epoch, ref ByteReader reader, ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload, ref ByteReader details)
+        PgId pg, Epoch epoch, ref ByteReader reader, ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
     {
-        LogEntry entry = LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref details);
+        LogEntry entry = PgCodec.ReadLogEntry(ref reader);
         Eversion previous = PgCodec.ReadEversion(ref reader);
         bool logOnly = ReadBool(ref reader);
         Eversion trimTo = PgCodec.ReadEversion(ref reader);
         long objectCount = reader.ReadVarInt();
         long bytes = reader.ReadVarInt();
+        Eversion? have = ReadBool(ref reader) ? PgCodec.ReadEversion(ref reader) : null;
         StoreTransaction transaction = StoreTransactionCodec.Decode(header[^reader.Remaining..], payload);
         return new RepOp(entry, previous, transaction, logOnly, trimTo, objectCount, bytes)
         {
             Pg = pg,
             Epoch = epoch,
-            Have = details.Remaining > 0 ? PgCodec.ReadEversion(ref details) : null,
+            Have = have,
         };
     }
 
@@ -197,11 +197,12 @@ internal static class PgMessageDecoder
         };
     }
 
-    private static Push ReadPushExtensions(Push push, ref ByteReader details) => details.Remaining == 0 ? push : push with
+    /// <summary>Reads the fields that every kind of push ends with.</summary>
+    private static Push ReadPushTrailer(Push push, ref ByteReader reader) => push with
     {
-        Extents = LogEntryExtensionCodec.ReadRanges(ref details),
-        Newest = details.Remaining > 0 ? PgCodec.ReadEversion(ref details) : Eversion.Zero,
-        RemovedOmapKeys = LogEntryExtensionCodec.ReadKeys(ref details),
+        Extents = ObjectChangesCodec.ReadRanges(ref reader),
+        Newest = PgCodec.ReadEversion(ref reader),
+        RemovedOmapKeys = ObjectChangesCodec.ReadKeys(ref reader),
     };
 
     private static PushedClone ReadCloneInfo(ref ByteReader reader)
@@ -271,40 +272,25 @@ internal static class PgMessageDecoder
         return new LeaseBound(holder, r.ReadVarInt());
     });
 
-    private static LogSegment ReadLogSegment(ref ByteReader reader, ref ByteReader details)
+    private static LogSegment ReadLogSegment(ref ByteReader reader)
     {
         Eversion tail = PgCodec.ReadEversion(ref reader);
         Eversion head = PgCodec.ReadEversion(ref reader);
-        int count = reader.ReadCount(MaxCount);
-        var entries = new List<LogEntry>(Math.Min(count, 1024));
-        for (int i = 0; i < count; i++)
-        {
-            entries.Add(LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref details));
-        }
-
-        List<DupEntry> dups = ReadList(ref reader, PgCodec.ReadDup);
-        long lastTrimmedUnixMs = dups is [{ Request: { Client: 0, Sequence: var unixMs } }, ..] ? (long)unixMs : 0;
-        RequestAge[] ages = [.. dups.Where(RequestAgeEncoding.IsEncodedAge).Select(RequestAgeEncoding.Decode)];
-        dups = [.. dups.Skip(lastTrimmedUnixMs == 0 ? 0 : 1).Where(static d => !RequestAgeEncoding.IsEncodedAge(d))];
-        for (int i = 0; i < dups.Count; i++)
-        {
-            dups[i] = dups[i] with { Request = dups[i].Request with { Sender = PgCodec.ReadSender(ref details) } };
-        }
-
-        while (dups.Count > 0 && LogEntryExtensionCodec.ReadResults(ref details) is { } results)
-        {
-            int index = details.ReadCount(dups.Count - 1);
-            dups[index] = dups[index] with { Results = results };
-        }
-
-        return new LogSegment(tail, head, entries, dups)
-        {
-            LastTrimmedUnixMs = lastTrimmedUnixMs,
-            Ages = ages.Any(a => a.UpTo == head.Version)
-                ? ages
-                : [], // Otherwise an older release forwarded stale ages, and has trimmed more requests since.
-        };
+        List<LogEntry> entries = ReadList(ref reader, PgCodec.ReadLogEntry);
+        List<DupEntry> dups = ReadList(ref reader, ReadDup);
+        List<RequestAge> ages = ReadList(ref reader, ReadRequestAge);
+        return new LogSegment(tail, head, entries, dups) { Ages = ages };
     }
+
+    private static DupEntry ReadDup(ref ByteReader reader)
+    {
+        var dupReader = new ByteReader(reader.ReadBytes());
+        DupEntry dup = PgCodec.ReadDup(ref dupReader);
+        dupReader.EnsureFullyConsumed();
+        return dup;
+    }
+
+    private static RequestAge ReadRequestAge(ref ByteReader reader) => new(UpTo: reader.ReadVarUInt(), AgeMs: reader.ReadVarInt());
 
     private static List<T> ReadList<T>(ref ByteReader reader, ElementReader<T> read)
     {

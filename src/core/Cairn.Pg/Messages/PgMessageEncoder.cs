@@ -60,16 +60,18 @@ internal static class PgMessageEncoder
                 PgCodec.Write(writer, op.TrimTo);
                 writer.WriteVarInt(op.ObjectCount);
                 writer.WriteVarInt(op.Bytes);
+                writer.WriteByte(op.Have is null ? (byte)0 : (byte)1);
+                if (op.Have is { } have)
+                {
+                    PgCodec.Write(writer, have);
+                }
+
                 // The transaction comes last and fills the rest of the header.
                 StoreTransactionCodec.Encode(op.Transaction, header, payload);
                 break;
             case RepOpReply reply:
                 PgCodec.Write(writer, reply.Committed);
-                if (reply.IsStoreFull)
-                {
-                    writer.WriteByte(1); // Older releases expect nothing here.
-                }
-
+                writer.WriteByte(reply.IsStoreFull ? (byte)1 : (byte)0);
                 break;
             case LeaseRequest request:
                 writer.WriteVarInt(request.SentAtMs);
@@ -97,12 +99,7 @@ internal static class PgMessageEncoder
                 WriteLogSegment(writer, activate.Log);
                 writer.WriteByte(activate.StartsBackfill ? (byte)1 : (byte)0);
                 WriteLeases(writer, activate.Leases);
-                if (activate.Started != activate.Info.LastEpochStarted)
-                {
-                    // Written only if it differs, so older releases can read all other activations.
-                    writer.WriteVarUInt(activate.Started.Value);
-                }
-
+                writer.WriteVarUInt(activate.Started.Value);
                 break;
             case PgActivateAck ack:
                 writer.WriteVarUInt(ack.Started.Value);
@@ -133,6 +130,7 @@ internal static class PgMessageEncoder
                 WriteObjectIdAndVersion(writer, pull.Object, pull.Version);
                 Write(writer, pull.From);
                 writer.WriteByte(pull.IsUrgent ? (byte)1 : (byte)0);
+                PgCodec.Write(writer, pull.Since);
                 break;
             case PullRefused refused:
                 WriteObjectIdAndVersion(writer, refused.Object, refused.Version);
@@ -140,6 +138,9 @@ internal static class PgMessageEncoder
                 break;
             case Push push:
                 Write(writer, push);
+                ObjectChangesCodec.Write(writer, push.Extents);
+                PgCodec.Write(writer, push.Newest);
+                ObjectChangesCodec.WriteKeys(writer, push.RemovedOmapKeys);
                 foreach (DataPart part in push.Data)
                 {
                     payload.Add(part.Bytes);
@@ -155,11 +156,7 @@ internal static class PgMessageEncoder
                 WriteOptional(writer, request.After);
                 WriteOptional(writer, request.UpTo);
                 writer.WriteByte(request.Deep ? (byte)1 : (byte)0);
-                if (request.ClonesOnly)
-                {
-                    writer.WriteByte(1);
-                }
-
+                writer.WriteByte(request.ClonesOnly ? (byte)1 : (byte)0);
                 break;
             case ScrubReport report:
                 PgCodec.Write(writer, report.Findings);
@@ -370,17 +367,21 @@ internal static class PgMessageEncoder
             PgCodec.Write(writer, entry);
         }
 
-        bool hasTrimmedRequests = log.LastTrimmedUnixMs != 0;
-        writer.WriteVarUInt((ulong)(log.Dups.Count + log.Ages.Count) + (hasTrimmedRequests ? 1u : 0));
-        if (hasTrimmedRequests)
+        // A dup ends with an optional field, so each is preceded by its length.
+        var encodedDup = new ArrayBufferWriter<byte>();
+        writer.WriteVarUInt((ulong)log.Dups.Count);
+        foreach (DupEntry dup in log.Dups)
         {
-            // Older releases see this as a request without a client.
-            PgCodec.Write(writer, new DupEntry(Eversion.Zero, new RequestId(0, (ulong)log.LastTrimmedUnixMs)));
+            encodedDup.ResetWrittenCount();
+            PgCodec.Write(new ByteWriter(encodedDup), dup);
+            writer.WriteBytes(encodedDup.WrittenSpan);
         }
 
-        foreach (DupEntry dup in log.Ages.Select(RequestAgeEncoding.Encode).Concat(log.Dups))
+        writer.WriteVarUInt((ulong)log.Ages.Count);
+        foreach (RequestAge age in log.Ages)
         {
-            PgCodec.Write(writer, dup);
+            writer.WriteVarUInt(age.UpTo);
+            writer.WriteVarInt(age.AgeMs);
         }
     }
 }

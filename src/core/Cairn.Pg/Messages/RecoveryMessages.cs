@@ -70,7 +70,7 @@ public sealed record Push(
     /// <summary>Null if snapshots do not affect the object.</summary>
     public PushedClone? CloneInfo { get; init; }
 
-    /// <summary>The ranges where the sender has data, in order. Zeroes outside them are holes. Older releases send an empty list.</summary>
+    /// <summary>The ranges where the sender has data, in order. Zeroes outside them are holes.</summary>
     public IReadOnlyList<DataRange> Extents { get; init; } = [];
 
     /// <summary>

@@ -45,7 +45,7 @@ internal static class ReadStepExecutor
             case AssertExistsOp:
                 return null;
             case AssertVersionOp s:
-                // A primary that runs an older release reports the stored version instead of the user version.
+                // The reply to a resent request reports the stored version instead of the user version.
                 return context.Stat.Version == s.Version
                     || (context.Object.Mutations.Count == 0 && context.Object.Stored?.Version == s.Version)
                     ? null

@@ -22,9 +22,8 @@ internal sealed record ActingChoice(
     /// same activation that have none, because for a write to a missing object it has only the log entry. If that were the only trace of
     /// the write, no replica would have the data that the log describes; such a write was never acknowledged.
     /// </remarks>
-    /// <param name="preferNoMissing">False to choose as older releases do.</param>
     /// <returns>Null if no replica is eligible.</returns>
-    public static PeerId? FindBestInfo(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, PeerId whoami, bool preferNoMissing = true)
+    public static PeerId? FindBestInfo(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, PeerId whoami)
     {
         Epoch lastEpochStarted = GetMaxLastEpochStarted(copies).Epoch;
         var bounds = copies.Where(c => c.Info.LastEpochStarted >= lastEpochStarted).Select(static c => c.Info.LastUpdate).ToList();
@@ -38,7 +37,7 @@ internal sealed record ActingChoice(
             ? null
             : eligible
                 .OrderByDescending(static c => c.Info.LastEpochStarted)
-                .ThenByDescending(c => preferNoMissing && c.Info.HasNoMissing)
+                .ThenByDescending(static c => c.Info.HasNoMissing)
                 .ThenByDescending(static c => c.Info.LastUpdate)
                 .ThenBy(static c => c.Info.LogTail)
                 .ThenBy(c => c.Osd == whoami ? 0 : 1)

@@ -34,8 +34,8 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
     /// <summary>The epoch in which the peer sent its info. If the OSD restarts after that, the info is discarded.</summary>
     public Epoch InfoEpoch { get; } = infoEpoch;
 
-    /// <summary>The protocol version of the peer's OSD (see <see cref="Messages.PgProtocol"/>).</summary>
-    public uint ProtocolVersion { get; set; }
+    /// <summary>The protocol version negotiated with the peer (see <see cref="Messages.PgProtocol"/>).</summary>
+    public uint ProtocolVersion { get; set; } = Messages.PgProtocol.Oldest;
 
     /// <summary>
     /// The peer's missing set relative to the authoritative log. Null while its state is <see cref="PeerState.InfoReceived"/>.

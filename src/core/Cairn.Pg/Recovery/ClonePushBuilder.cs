@@ -60,9 +60,8 @@ internal static class ClonePushBuilder
     /// The clone or head that the receiver ends up with as its head. It is sent as the head even if it is a clone here.
     /// </param>
     public static void Build(
-        PgContext pg, ObjectId id, DeltaBase basis, TransferCursor from, Action<Push?, string> callback, ulong newest = ObjectId.Head)
+        PgContext pg, ObjectId id, Eversion since, TransferCursor from, Action<Push?, string> callback, ulong newest = ObjectId.Head)
     {
-        Eversion since = basis.Version;
         (ObjectId Id, ObjectStat Stat)[] states = [.. ListCloneChain(pg, id.AtSnapshot(newest)).Reverse()];
         if (states.Length == 0 || pg.Missing.Contains(id))
         {
@@ -88,10 +87,10 @@ internal static class ClonePushBuilder
         (ObjectId Id, ObjectStat Stat) state = states[at];
         ulong snapshotId = GetSnapshotId(at);
         (ObjectId Id, ObjectStat Stat)? older = at > 0 ? states[at - 1] : null;
-        ObjectChanges changes = GetChanges(pg, id, state, older, basis with { Version = since });
+        ObjectChanges changes = GetChanges(pg, id, state, older, since);
 
         // The receiver has the previous clone, unless it started with a later version. No clone is trimmed during the transfer.
-        ObjectId? omapBasis = older?.Stat.Version >= since && basis.ProtocolVersion >= PgProtocol.OmapDelta ? older.Value.Id : null;
+        ObjectId? omapBasis = older?.Stat.Version >= since ? older.Value.Id : null;
         (DataRange[] parts, ulong end) = from.DataDone
             ? ([], from.DataOffset)
             : GetNextChunkRanges(pg, changes, state.Stat.Size, from.DataOffset);
@@ -133,11 +132,11 @@ internal static class ClonePushBuilder
     /// with.
     /// </summary>
     private static ObjectChanges GetChanges(
-        PgContext pg, ObjectId id, (ObjectId Id, ObjectStat Stat) state, (ObjectId Id, ObjectStat Stat)? older, DeltaBase since)
+        PgContext pg, ObjectId id, (ObjectId Id, ObjectStat Stat) state, (ObjectId Id, ObjectStat Stat)? older, Eversion since)
     {
-        if (since.Version != Eversion.Zero && (older is null || older.Value.Stat.Version < since.Version))
+        if (since != Eversion.Zero && (older is null || older.Value.Stat.Version < since))
         {
-            return since.GetChanges(pg, id, since.Version, state.Stat.Version);
+            return pg.Log.GetChangesBetween(id, since, state.Stat.Version);
         }
 
         if (older is not { } before)
@@ -146,9 +145,9 @@ internal static class ClonePushBuilder
         }
 
         IEnumerable<StoredRange> differences = ObjectCloneQuery.ListChangesSinceClone(pg.Catalog, pg.Id, before, state.Stat);
-        ObjectChanges logged = since.GetChanges(pg, id, before.Stat.Version, state.Stat.Version);
+        ObjectChanges logged = pg.Log.GetChangesBetween(id, before.Stat.Version, state.Stat.Version);
         return new ObjectChanges([.. differences.Select(static r => new DataRange(r.Offset, r.End))], hasXattrs: true, hasOmap: true)
-            .WithOmapKeys(logged.HasOmap ? logged.OmapKeys : since.ProtocolVersion >= PgProtocol.OmapDelta ? [] : null);
+            .WithOmapKeys(logged.HasOmap ? logged.OmapKeys : []);
     }
 
     /// <summary>Takes as many changed ranges as fit in one chunk, starting at an offset.</summary>

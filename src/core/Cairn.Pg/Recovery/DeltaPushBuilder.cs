@@ -37,11 +37,10 @@ internal static class DeltaPushBuilder
     /// <param name="callback">Receives the push, or null and the reason why the data cannot be read.</param>
     /// <returns>False if the changes are unknown or too large.</returns>
     public static bool TryBuild(
-        PgContext pg, ObjectId id, ObjectStat stat, DeltaBase basis, ReadAhead? ahead, Action<Push?, string> callback)
+        PgContext pg, ObjectId id, ObjectStat stat, Eversion since, ReadAhead? ahead, Action<Push?, string> callback)
     {
-        Eversion since = basis.Version;
         ObjectChanges changes =
-            ClonePushBuilder.HasClonesSince(pg, id, stat, since) ? ObjectChanges.All : basis.GetChanges(pg, id, since, stat.Version);
+            ClonePushBuilder.HasClonesSince(pg, id, stat, since) ? ObjectChanges.All : pg.Log.GetChangesBetween(id, since, stat.Version);
         if (changes.IsAll || FindChangedRanges(pg, id, stat, ahead?.Version ?? since, ahead?.Size ?? DataRange.Unbounded) is not { } parts)
         {
             return false;

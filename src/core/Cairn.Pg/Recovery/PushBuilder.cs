@@ -11,7 +11,7 @@ internal static class PushBuilder
     /// <param name="ahead">The part of those changes that was read ahead.</param>
     /// <param name="callback">Receives the push, or null and the reason why it cannot be built.</param>
     public static void Build(
-        PgContext pg, ObjectId id, Eversion version, DeltaBase since, ReadAhead? ahead, TransferCursor from,
+        PgContext pg, ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from,
         Action<Push?, string> callback)
     {
         if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || stat.Version != version || pg.Missing.Contains(id))
@@ -27,7 +27,7 @@ internal static class PushBuilder
 
         // Only the pushes for clones can spread changes over several chunks, which many changed omap keys need.
         if (stat.HasSnapshotHistory || from.Snapshot != 0
-            || (from == TransferCursor.Start && since.GetChanges(pg, id, since.Version, version).OmapKeys is not null))
+            || (from == TransferCursor.Start && pg.Log.GetChangesBetween(id, since, version).OmapKeys is not null))
         {
             ClonePushBuilder.Build(pg, id, since, from, callback);
             return;

@@ -54,8 +54,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     public void StartPull(MissingItem item, PeerId source, bool isUrgent, Action<bool> onComplete)
     {
         ObjectId id = item.Object;
-        bool hasOlder = pg.Peers[source].ProtocolVersion >= PgProtocol.DeltaRecovery
-            && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == item.Have;
+        bool hasOlder = pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == item.Have;
         var pull = new RecoveryOp(id, item.Need) 
         {
             Source = source,
@@ -139,7 +138,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// </returns>
     public bool TryStartClonePush(ObjectId id, Eversion since, SortedSet<PeerId> targets, Action<Eversion> onComplete)
     {
-        if (!pg.Backend.HasWholeCopies || _unreadable.Contains(id) || targets.Any(o => pg.Peers[o].ProtocolVersion < PgProtocol.ClonesFirst)
+        if (!pg.Backend.HasWholeCopies || _unreadable.Contains(id)
             || ClonePushBuilder.FindCloneToPushAhead(pg, id, since) is not { } newest)
         {
             return false;
@@ -180,7 +179,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
-        pg.Backend.BuildPush(pull.Object, pull.Version, new DeltaBase(pull.Since, pull.ProtocolVersion), null, pull.From, (push, error) =>
+        pg.Backend.BuildPush(pull.Object, pull.Version, pull.Since, null, pull.From, (push, error) =>
         {
             _pullsInProgress.Remove((pull.Object, pull.From));
             pg.Send(from, push is not null ? push : new PullRefused(pull.Object, pull.Version, error) { Pg = pg.Id, Epoch = pg.Map.Epoch });
@@ -362,14 +361,13 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     {
         push.SentAtMs = long.MaxValue; // Do not time out while waiting for the disk: a second read would only slow it down further.
         TransferCursor from = push.From;
-        DeltaBase since = new(push.Since, push.Targets.Min(o => pg.Peers[o].ProtocolVersion));
         if (push.NewestClone is { } newest)
         {
-            ClonePushBuilder.Build(pg, push.Object, since, from, OnBuilt, newest);
+            ClonePushBuilder.Build(pg, push.Object, push.Since, from, OnBuilt, newest);
         }
         else
         {
-            pg.Backend.BuildPush(push.Object, push.Version, since, push.ReadAhead, from, OnOutlined);
+            pg.Backend.BuildPush(push.Object, push.Version, push.Since, push.ReadAhead, from, OnOutlined);
         }
 
         void OnOutlined(Push? chunk, string error)

@@ -176,9 +176,7 @@ internal sealed class RecoveryScheduler(
     private Eversion GetPeerObjectVersion(PeerId osd, ObjectId id)
     {
         Peer peer = pg.Peers[osd];
-        return peer.ProtocolVersion >= PgProtocol.DeltaRecovery && peer.Missing!.TryGet(id, out MissingItem item)
-            ? item.Have
-            : Eversion.Zero;
+        return peer.Missing!.TryGet(id, out MissingItem item) ? item.Have : Eversion.Zero;
     }
 
     private void OnPulled(MissingItem item, PeerId source, bool done)

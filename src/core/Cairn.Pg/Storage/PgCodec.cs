@@ -8,12 +8,16 @@ using Cairn.Pg.Intervals;
 using Cairn.Pg.Log;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Scrub;
+using Google.Protobuf;
 
 namespace Cairn.Pg.Storage;
 
 /// <summary>Encodes the PG's data types, in the same format for the store and the wire.</summary>
 internal static class PgCodec
 {
+    /// <summary>Precedes the results of a request. It differs from any first byte that <see cref="ObjectChangesCodec"/> writes.</summary>
+    private const byte ResultsTag = 16;
+
     /// <summary>A sanity limit. No PG has a set with this many OSDs.</summary>
     private const int MaxOsds = 1024;
 
@@ -195,9 +199,11 @@ internal static class PgCodec
         writer.WriteVarInt(entry.ModifiedUnixMs);
         writer.WriteByte((byte)entry.Status);
         Write(writer, entry.Object);
+        writer.WriteUInt32(entry.Request.Sender);
+        WriteResults(writer, entry.Results);
+        ObjectChangesCodec.Write(writer, entry.Changes);
     }
 
-    /// <summary>Reads a log entry without its <see cref="LogEntryExtensionCodec"/>.</summary>
     public static LogEntry ReadLogEntry(ref ByteReader reader)
     {
         var kind = (LogEntryKind)reader.ReadByte();
@@ -206,7 +212,13 @@ internal static class PgCodec
         var request = new RequestId(reader.ReadUInt64(), reader.ReadVarUInt());
         long modified = reader.ReadVarInt();
         var status = (OpStatus)reader.ReadByte();
-        return new LogEntry(kind, ReadObjectId(ref reader), version, prior, request, modified, status);
+        ObjectId id = ReadObjectId(ref reader);
+        request = request with { Sender = reader.ReadUInt32() };
+        return new LogEntry(kind, id, version, prior, request, modified, status)
+        {
+            Results = ReadResults(ref reader),
+            Changes = ObjectChangesCodec.ReadChanges(ref reader),
+        };
     }
 
     public static void Write(ByteWriter writer, DupEntry dup)
@@ -215,35 +227,21 @@ internal static class PgCodec
         writer.WriteUInt64(dup.Request.Client);
         writer.WriteVarUInt(dup.Request.Sequence);
         writer.WriteByte((byte)dup.Status);
+        writer.WriteUInt32(dup.Request.Sender);
+        WriteResults(writer, dup.Results);
     }
 
+    /// <param name="reader">It must end where the dup ends, because the last fields are optional.</param>
     public static DupEntry ReadDup(ref ByteReader reader)
     {
         Eversion version = ReadEversion(ref reader);
         var request = new RequestId(reader.ReadUInt64(), reader.ReadVarUInt());
-        return new DupEntry(version, request, (OpStatus)reader.ReadByte());
-    }
+        var status = (OpStatus)reader.ReadByte();
 
-    public static DupEntry ReadStoredDup(ref ByteReader reader)
-    {
-        DupEntry dup = ReadDup(ref reader);
-        return dup with
-        {
-            Request = dup.Request with { Sender = ReadSender(ref reader) }, Results = LogEntryExtensionCodec.ReadResults(ref reader),
-        };
+        // Cairn 0.1 did not store a sender of 0 unless results followed it.
+        uint sender = reader.Remaining > 0 ? reader.ReadUInt32() : 0;
+        return new DupEntry(version, request with { Sender = sender }, status, ReadResults(ref reader));
     }
-
-    /// <summary>Writes the sender and the results after a stored dup. Older releases wrote nothing there.</summary>
-    public static void WriteExtensions(ByteWriter writer, DupEntry dup)
-    {
-        if (dup.Request.Sender != 0 || dup.Results is not null)
-        {
-            writer.WriteUInt32(dup.Request.Sender);
-            LogEntryExtensionCodec.WriteResults(writer, dup.Results);
-        }
-    }
-
-    public static uint ReadSender(ref ByteReader reader) => reader.Remaining > 0 ? reader.ReadUInt32() : 0;
 
     public static void Write(ByteWriter writer, ScrubFindings findings)
     {
@@ -292,5 +290,26 @@ internal static class PgCodec
         ObjectId id = ReadObjectId(ref reader);
         Eversion need = ReadEversion(ref reader);
         return new MissingItem(id, need, ReadEversion(ref reader));
+    }
+
+    private static void WriteResults(ByteWriter writer, ByteString? results)
+    {
+        if (results is not null)
+        {
+            writer.WriteByte(ResultsTag);
+            writer.WriteBytes(results.Span);
+        }
+    }
+
+    private static ByteString? ReadResults(ref ByteReader reader)
+    {
+        ByteReader ahead = reader;
+        if (ahead.Remaining == 0 || ahead.ReadByte() != ResultsTag)
+        {
+            return null;
+        }
+
+        reader = ahead;
+        return ByteString.CopyFrom(reader.ReadBytes());
     }
 }

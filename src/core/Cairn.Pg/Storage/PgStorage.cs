@@ -7,7 +7,6 @@ using Cairn.Objects.Transactions;
 using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Log;
-using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Scrub;
 
@@ -61,8 +60,7 @@ internal static class PgStorage
         writer.WriteByte(WrittenTag);
         Write(writer, info);
         PgCodec.Write(writer, entry);
-        LogEntryExtensionCodec.Write(writer, entry);
-        LogEntryExtensionCodec.WriteOmapKeys(writer, entry.Changes);
+        ObjectChangesCodec.WriteOmapKeys(writer, entry.Changes);
         transaction.Add(new SetLog(entry.Version, buffer.WrittenSpan.ToArray()));
     }
 
@@ -72,8 +70,7 @@ internal static class PgStorage
         var writer = new ByteWriter(buffer);
         writer.WriteByte(EntryTag);
         PgCodec.Write(writer, entry);
-        LogEntryExtensionCodec.Write(writer, entry);
-        LogEntryExtensionCodec.WriteOmapKeys(writer, entry.Changes);
+        ObjectChangesCodec.WriteOmapKeys(writer, entry.Changes);
         transaction.Add(new SetLog(entry.Version, buffer.WrittenSpan.ToArray()));
     }
 
@@ -83,14 +80,13 @@ internal static class PgStorage
         var writer = new ByteWriter(buffer);
         writer.WriteByte(DupTag);
         PgCodec.Write(writer, dup);
-        PgCodec.WriteExtensions(writer, dup);
         transaction.Add(new SetLog(dup.Version, buffer.WrittenSpan.ToArray()));
     }
 
     /// <summary>Stores the ages of the requests that the log no longer tracks, and of those that it will drop later.</summary>
     public static void AddRequestAges(StoreTransaction transaction, PgLog log)
     {
-        if (log.LastTrimmedUnixMs == 0)
+        if (!log.HasUntrackedRequests)
         {
             transaction.Add(new RemoveMeta(MetaKeys.TrimmedAges));
             return;
@@ -98,7 +94,7 @@ internal static class PgStorage
 
         ArrayBufferWriter<byte> buffer = GetScratchBuffer();
         var writer = new ByteWriter(buffer);
-        writer.WriteVarInt(log.LastTrimmedUnixMs); // Older releases read only this field.
+        writer.WriteVarInt(0); // This field is unused. Cairn 0.1 stored a wall clock time in it.
         foreach (RequestAge age in log.Ages)
         {
             writer.WriteVarUInt(age.UpTo);
@@ -127,7 +123,6 @@ internal static class PgStorage
     public static void AddLogRewrite(StoreTransaction transaction, PgLog log, MissingSet missing)
     {
         transaction.Add(new ClearLog());
-        transaction.Add(new RemoveMetaRange(LegacyLogKeys.All.From, LegacyLogKeys.All.To)); // Left by an older release's interrupted split.
         transaction.Add(new RemoveMetaRange(MetaKeys.AllMissing.From, MetaKeys.AllMissing.To));
         AddRequestAges(transaction, log);
         foreach (DupEntry dup in log.ListDups())
@@ -181,7 +176,7 @@ internal static class PgStorage
         ArrayBufferWriter<byte> buffer = GetScratchBuffer();
         var writer = new ByteWriter(buffer);
         PgCodec.Write(writer, findings);
-        PgCodec.Write(writer, findings.ByOsd); // Older releases ignore this part.
+        PgCodec.Write(writer, findings.ByOsd);
         transaction.Add(new SetMeta(MetaKeys.ScrubFindings, buffer.WrittenSpan.ToArray()));
     }
 
@@ -218,14 +213,14 @@ internal static class PgStorage
         return catalog.GetMeta(parent, MetaKeys.Info) is { } info && ReadEpoch(info) < splitIn;
     }
 
-    /// <summary>Reads the pool's pg_num from the value of <see cref="MetaKeys.Info"/>. Returns 0 if an older release stored it.</summary>
+    /// <summary>Reads the pool's pg_num from the value of <see cref="MetaKeys.Info"/>.</summary>
     public static uint ReadPgNum(ReadOnlySpan<byte> info)
     {
         var reader = new ByteReader(info);
         ValidateFormatVersion(reader.ReadByte());
         PgCodec.ReadEpoch(ref reader);
         PgCodec.ReadInfo(ref reader);
-        return reader.Remaining > 0 ? reader.ReadVarUInt32() : 0;
+        return reader.ReadVarUInt32();
     }
 
     private static Epoch ReadEpoch(byte[] info)
@@ -247,7 +242,7 @@ internal static class PgStorage
         ValidateFormatVersion(reader.ReadByte());
         Epoch epoch = PgCodec.ReadEpoch(ref reader);
         PgInfo info = PgCodec.ReadInfo(ref reader);
-        uint pgNum = reader.Remaining > 0 ? reader.ReadVarUInt32() : 0;
+        uint pgNum = reader.ReadVarUInt32();
         var pastReader = new ByteReader(intervals);
         PastIntervals past = PgCodec.ReadPastIntervals(ref pastReader);
         var fastReader = new ByteReader(fast);
@@ -287,7 +282,7 @@ internal static class PgStorage
         }
 
         var reader = new ByteReader(bytes);
-        long unixMs = reader.ReadVarInt();
+        reader.ReadVarInt(); // The first field is unused.
         List<RequestAge> ages = [];
         while (reader.Remaining > 0)
         {
@@ -295,7 +290,7 @@ internal static class PgStorage
             ages.Add(new RequestAge(upTo, reader.ReadVarInt()));
         }
 
-        return log with { LastTrimmedUnixMs = unixMs, Ages = ages };
+        return log with { Ages = ages };
     }
 
     private static ScrubFindings ReadScrubFindings(IObjectCatalog catalog, PgId pg)
@@ -307,43 +302,18 @@ internal static class PgStorage
 
         var reader = new ByteReader(bytes);
         ScrubFindings findings = PgCodec.ReadScrubFindings(ref reader);
-        return reader.Remaining == 0 ? findings : findings with { ByOsd = PgCodec.ReadOsdScrubErrors(ref reader) };
-    }
-
-    /// <summary>
-    /// Builds the transaction that converts a log that older releases stored as metadata keys. Returns null if the PG has no such log.
-    /// </summary>
-    public static StoreTransaction? ConvertLegacyLog(IObjectCatalog catalog, PgId pg)
-    {
-        IReadOnlyList<KeyValuePair<string, byte[]>> old = catalog.ListMeta(pg, LegacyLogKeys.All.From, LegacyLogKeys.All.To);
-        if (old.Count == 0)
-        {
-            return null;
-        }
-
-        StoreTransaction transaction = new StoreTransaction().Add(new RemoveMetaRange(LegacyLogKeys.All.From, LegacyLogKeys.All.To));
-        foreach (var (key, value) in old)
-        {
-            transaction.Add(new SetLog(LegacyLogKeys.ParseVersion(key), value));
-        }
-
-        return transaction;
+        return findings with { ByOsd = PgCodec.ReadOsdScrubErrors(ref reader) };
     }
 
     private static void ReadLog(IObjectCatalog catalog, PgId pg, StoredLogBuilder log)
     {
-        foreach (byte[] value in catalog.ListMeta(pg, LegacyLogKeys.All.From, LegacyLogKeys.All.To).Select(static e => e.Value)
-            .Concat(catalog.ListLog(pg).Select(static e => e.Value)))
+        foreach ((_, byte[] value) in catalog.ListLog(pg))
         {
             var reader = new ByteReader(value);
             switch (reader.ReadByte())
             {
-                case DupTag when PgCodec.ReadStoredDup(ref reader) is var dup:
-                    if (!RequestAgeEncoding.IsEncodedAge(dup)) // An older release stored such an age as if it were a request.
-                    {
-                        log.Add(dup);
-                    }
-
+                case DupTag:
+                    log.Add(PgCodec.ReadDup(ref reader));
                     break;
                 case EntryTag:
                     log.Add(ReadLogEntry(ref reader));
@@ -386,6 +356,9 @@ internal static class PgStorage
         return scratch;
     }
 
-    private static LogEntry ReadLogEntry(ref ByteReader reader) => LogEntryExtensionCodec.ReadOmapKeys(
-        LogEntryExtensionCodec.ReadExtensions(PgCodec.ReadLogEntry(ref reader), ref reader), ref reader);
+    private static LogEntry ReadLogEntry(ref ByteReader reader)
+    {
+        LogEntry entry = PgCodec.ReadLogEntry(ref reader);
+        return ObjectChangesCodec.ReadOmapKeys(entry, ref reader);
+    }
 }

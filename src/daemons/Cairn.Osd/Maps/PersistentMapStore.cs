@@ -28,7 +28,7 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
     private long _fullMapBytes;
     private long _incrementalBytes;
 
-    /// <returns>Null if the store contains no map, as when it was written by an older release.</returns>
+    /// <returns>Null if the store contains no map, as when the OSD has never started.</returns>
     /// <exception cref="MapFormatException">The stored data is not a valid map.</exception>
     public static OsdMap? ReadNewest(IObjectCatalog catalog)
     {

@@ -20,15 +20,11 @@ internal sealed class MessageSender(ShardServices services, BufferRegistry buffe
             _body.ResetWrittenCount();
             _data.Clear();
             PgMessageCodec.Encode(message, _body, _data);
-            int length = _body.WrittenCount;
-            PgMessageCodec.EncodeExtensions(message, _body);
-            ReadOnlyMemory<byte> encoded = _body.WrittenSpan.ToArray();
-            _last = new EncodedMessage(message, encoded[..length], encoded[length..], [.. _data]);
+            _last = new EncodedMessage(message, _body.WrittenSpan.ToArray(), [.. _data]);
         }
 
         var frame = new PgMessageFrame(message.Pg, services.Whoami, message.Epoch, _last.Body, _last.Data)
         {
-            Details = _last.Details,
             Trace = tracer.GetTraceParent(message),
         };
         services.Peers.Send(to, frame, buffers.Retain(_last.Data));
@@ -39,6 +35,5 @@ internal sealed class MessageSender(ShardServices services, BufferRegistry buffe
     /// </summary>
     public void ClearLastMessage() => _last = default;
 
-    private readonly record struct EncodedMessage(
-        PgMessage? Message, ReadOnlyMemory<byte> Body, ReadOnlyMemory<byte> Details, ReadOnlyMemory<byte>[] Data);
+    private readonly record struct EncodedMessage(PgMessage? Message, ReadOnlyMemory<byte> Body, ReadOnlyMemory<byte>[] Data);
 }

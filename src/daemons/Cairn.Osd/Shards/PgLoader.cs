@@ -88,7 +88,7 @@ internal sealed class PgLoader(
         var byEpoch = maps.ToDictionary(static m => m.Epoch);
         foreach ((PgId pg, Epoch at) in pgs.GetLoadEpochs(first))
         {
-            // This happens only with a store from an older release, which has no stored map to reveal the mismatch earlier.
+            // The stored map cannot reveal this mismatch if the PG was imported into a new store.
             if (pgs[pg] >= first && !byEpoch[at].Pools.ContainsKey(pg.Pool))
             {
                 throw new DivergentMapException($"pg {pg} was stored at epoch {at}, but the monitors' map {at} has no pool {pg.Pool}");

@@ -288,8 +288,8 @@ internal sealed class ErasureBackend : PoolBackend
         Locator.FindRecoverySources(id, need).Where(copy => copy != _pg.Whoami).Cast<PeerId?>().FirstOrDefault();
 
     public override void BuildPush(
-        ObjectId id, Eversion version, DeltaBase since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback) =>
-        callback(_pushes.Outline(id, version, since.Version, from), $"version {version} of {id} is not on {_pg.Whoami}");
+        ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from, Action<Push?, string> callback) =>
+        callback(_pushes.Outline(id, version, since, from), $"version {version} of {id} is not on {_pg.Whoami}");
 
     public override void CompletePush(Push push, PeerId target, Action<Push?, string> callback) =>
         _pushes.Fill(push, target.Shard.Value, without: null, callback);

@@ -40,7 +40,7 @@ internal static class ShardMessageCodec
             writer.WriteVarUInt(read.Sequence);
             PgCodec.Write(writer, read.State);
             PgCodec.Write(writer, read.Version);
-            LogEntryExtensionCodec.Write(writer, read.Ranges);
+            ObjectChangesCodec.Write(writer, read.Ranges);
             writer.WriteVarUInt((ulong)read.Queries.Count);
             foreach (ExtentQuery query in read.Queries)
             {
@@ -57,7 +57,7 @@ internal static class ShardMessageCodec
             writer.WriteVarUInt((ulong)reply.Extents.Count);
             foreach (IReadOnlyList<Log.DataRange> ranges in reply.Extents)
             {
-                LogEntryExtensionCodec.Write(writer, ranges);
+                ObjectChangesCodec.Write(writer, ranges);
             }
 
             if (!reply.Data.IsEmpty)
@@ -75,12 +75,12 @@ internal static class ShardMessageCodec
     {
         PgMessageTag.ShardRead => new ShardRead(
             reader.ReadVarUInt(), PgCodec.ReadObjectId(ref reader), PgCodec.ReadEversion(ref reader),
-            LogEntryExtensionCodec.ReadRanges(ref reader),
+            ObjectChangesCodec.ReadRanges(ref reader),
             ReadList(
                 ref reader, static (ref r) => new ExtentQuery(r.ReadVarUInt(), (ExtentKind)r.ReadCount((int)ExtentKind.ChangedBefore))),
             reader.ReadCount(1) == 1) { Pg = pg, Epoch = epoch },
         PgMessageTag.ShardReadReply => new ShardReadReply(
-            reader.ReadVarUInt(), reader.ReadString(), payload, ReadList(ref reader, LogEntryExtensionCodec.ReadRanges))
+            reader.ReadVarUInt(), reader.ReadString(), payload, ReadList(ref reader, ObjectChangesCodec.ReadRanges))
         { Pg = pg, Epoch = epoch },
         PgMessageTag.CommitPoll => new CommitPoll { Pg = pg, Epoch = epoch },
         _ => null,

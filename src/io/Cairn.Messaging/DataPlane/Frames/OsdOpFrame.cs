@@ -14,7 +14,7 @@ public sealed class OsdOpFrame(OsdOp op) : Frame
     /// </summary>
     public FirstSendTime? FirstSent { get; init; }
 
-    /// <summary>The connection's age, by the sender's clock, when the frame was sent. Older releases send 0.</summary>
+    /// <summary>The connection's age, by the sender's clock, when the frame was sent. It is 0 if the sender omits it.</summary>
     public long ConnectedMs { get; init; }
 
     /// <summary>If this owner withdraws the payload before the frame is encoded, the frame is not sent.</summary>

@@ -22,9 +22,6 @@ public sealed class PgMessageFrame(
 
     public IReadOnlyList<ReadOnlyMemory<byte>> Data { get; } = data;
 
-    /// <summary>The parts of the message that older releases do not recognize and skip.</summary>
-    public ReadOnlyMemory<byte> Details { get; init; }
-
     /// <summary>The primary's span, if the message is a traced write.</summary>
     public TraceParent? Trace { get; init; }
 
@@ -50,7 +47,6 @@ public sealed class PgMessageFrame(
         header.WriteVarint(3, (ulong)From.Value);
         header.WriteVarint(4, Epoch.Value);
         header.WriteVarint(5, (ulong)Body.Length);
-        header.WriteBytes(8, Details.Span);
         if (Trace is { } trace)
         {
             TracePropagation.Write(header, trace);

@@ -103,33 +103,24 @@ internal static class FrameDecoder
             payload[dataLength..],
             dataLength == 0 ? [] : [payload[..dataLength]])
         {
-            Details = ReadExtensionFields(bytes, out TraceParent? trace),
-            Trace = trace,
+            Trace = ReadTraceParent(bytes),
         };
     }
 
-    private static byte[] ReadExtensionFields(ReadOnlySpan<byte> bytes, out TraceParent? trace)
+    private static TraceParent? ReadTraceParent(ReadOnlySpan<byte> bytes)
     {
-        byte[] details = [];
-        trace = null;
         ProtoReader reader = new(bytes);
         while (reader.MoveNext())
         {
-            switch (reader.Field)
+            if (reader.Field == TracePropagation.Field)
             {
-                case 8:
-                    details = reader.ReadBytes().ToArray();
-                    break;
-                case TracePropagation.Field:
-                    trace = TracePropagation.Read(reader.ReadBytes());
-                    break;
-                default:
-                    reader.Skip();
-                    break;
+                return TracePropagation.Read(reader.ReadBytes());
             }
+
+            reader.Skip();
         }
 
-        return details;
+        return null;
     }
 
     /// <summary>Reads the leading numeric fields of a message.</summary>

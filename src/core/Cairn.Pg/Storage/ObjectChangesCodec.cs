@@ -1,15 +1,10 @@
 using Cairn.Objects.Binary;
 using Cairn.Pg.Log;
-using Google.Protobuf;
 
 namespace Cairn.Pg.Storage;
 
-/// <summary>
-/// Encodes the fields of a log entry that older releases do not know: the sender of its request, and the parts of the object that it
-/// changed. In the store they follow the entry; on the wire they are separate from the header. An entry from an older release has none, and
-/// is treated as changing everything.
-/// </summary>
-internal static class LogEntryExtensionCodec
+/// <summary>Encodes the parts of an object that a write changed, for the store and for the wire.</summary>
+internal static class ObjectChangesCodec
 {
     private const byte All = 1;
     private const byte Xattrs = 2;
@@ -18,45 +13,7 @@ internal static class LogEntryExtensionCodec
     /// <summary>Reserved flag: the change's effect on the object's snapshots follows. Object and snapshots form one unit.</summary>
     private const byte Snapshots = 8;
 
-    /// <summary>Precedes the flags if the entry has results. No entry has any until all OSDs support them.</summary>
-    private const byte ResultsTag = 16;
-
     private const int MaxRanges = 1 << 16;
-
-    public static void Write(ByteWriter writer, LogEntry entry)
-    {
-        writer.WriteUInt32(entry.Request.Sender);
-        WriteResults(writer, entry.Results);
-        Write(writer, entry.Changes);
-    }
-
-    public static LogEntry ReadExtensions(LogEntry entry, ref ByteReader reader) => entry with
-    {
-        Request = entry.Request with { Sender = PgCodec.ReadSender(ref reader) },
-        Results = ReadResults(ref reader),
-        Changes = reader.Remaining > 0 ? ReadChanges(ref reader) : ObjectChanges.All,
-    };
-
-    public static void WriteResults(ByteWriter writer, ByteString? results)
-    {
-        if (results is not null)
-        {
-            writer.WriteByte(ResultsTag);
-            writer.WriteBytes(results.Span);
-        }
-    }
-
-    public static ByteString? ReadResults(ref ByteReader reader)
-    {
-        ByteReader ahead = reader;
-        if (ahead.Remaining == 0 || ahead.ReadByte() != ResultsTag)
-        {
-            return null;
-        }
-
-        reader = ahead;
-        return ByteString.CopyFrom(reader.ReadBytes());
-    }
 
     public static void Write(ByteWriter writer, ObjectChanges changes)
     {
@@ -91,11 +48,16 @@ internal static class LogEntryExtensionCodec
         }
     }
 
-    /// <returns>Null if that was written, or if an older release wrote nothing.</returns>
     public static string[]? ReadKeys(ref ByteReader reader)
     {
-        string[]? keys = reader.Remaining > 0 && reader.ReadCount(MaxRanges) is > 0 and var count ? new string[count - 1] : null;
-        for (int i = 0; i < keys?.Length; i++)
+        int countPlusOne = reader.ReadCount(MaxRanges);
+        if (countPlusOne == 0)
+        {
+            return null;
+        }
+
+        string[] keys = new string[countPlusOne - 1];
+        for (int i = 0; i < keys.Length; i++)
         {
             keys[i] = reader.ReadOmapKey();
         }
