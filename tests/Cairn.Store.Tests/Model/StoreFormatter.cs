@@ -44,10 +44,9 @@ internal static class StoreFormatter
                 after = page[^1].Id;
             }
 
-            // Only clones of the oldest formats cannot be reached from their heads.
             Assert.Equal(
                 ids.Where(static id => id.Snapshot != 2 && (id.Snapshot != ObjectId.Head || id.Namespace.Length > 0)).Order(),
-                ListByNamespace(store, pg, skipped: 2).Where(id => ids.Contains(id) || id.Name != "bulk").Order());
+                ListByNamespace(store, pg, skipped: 2).Order());
         }
 
         return text.ToString();
