@@ -47,7 +47,7 @@ public sealed class ConnectionModeTests : IDisposable
     }
 
     [Fact]
-    public async Task A_client_of_an_older_release_that_cannot_switch_to_secure_is_reported()
+    public async Task A_client_that_does_not_switch_to_secure_is_reported()
     {
         DataPlaneOptions options = _cluster.CreateOptions(Osd, DataPlaneMode.Secure);
         await using DataListener listener = Listen(options, new RecordingHandler());

@@ -147,7 +147,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override Task<StopOsdReply> StopOsd(StopOsdRequest request, ServerCallContext context)
     {
-        // The leader stops the OSDs of an operation. Clients of older releases do that themselves.
+        // The leader stops the OSDs of an operation. An administrator may also stop an OSD directly.
         Credential peer = context.GetPeerCredential();
         if ((daemon.GetRefusalReason(peer) ?? peer.GetRevocationReason(daemon.NewestMap)) is { } reason)
         {

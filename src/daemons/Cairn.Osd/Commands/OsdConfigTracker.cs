@@ -63,7 +63,7 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
     }
 
     /// <summary>Fetches and applies the options if they have changed.</summary>
-    /// <param name="digest">The digest from the monitors' reply to a report, or 0 if they run an older release.</param>
+    /// <param name="digest">The digest from the monitors' reply to a report, or 0 if the reply has none.</param>
     /// <returns>Whether anything has changed.</returns>
     public async Task<bool> RefreshAsync(ulong digest, CancellationToken stopping)
     {

@@ -35,7 +35,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     private X509Certificate2? _tlsPeer;
     private DataPlaneMode? _offered;
 
-    /// <summary>Whether the initiator offered crc, and has not switched to TLS as required. Older releases hang up instead.</summary>
+    /// <summary>Whether the initiator offered crc, and has not switched to TLS as required.</summary>
     public bool IsPeerModeTooWeak => _offered < _mode && _tlsPeer is null;
 
     /// <summary>The certificate from the peer's Hello, in crc mode.</summary>
@@ -70,8 +70,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
 
         if (peerHello.User != (options.User ?? ""))
         {
-            throw new HandshakeException(
-                HandshakeFailure.WrongVersion, $"{peer.Name} is running an older release that cannot act for a user; upgrade it");
+            throw new HandshakeException(HandshakeFailure.WrongVersion, $"{peer.Name} did not confirm the user to act for");
         }
 
         ByteString signature = Sign(HandshakeTranscript.Initiator, localHello.Span, reply.Hello.Span);
