@@ -11,8 +11,9 @@ namespace Cairn.Store.Tests;
 /// </summary>
 public sealed class BitFlipTests
 {
-    private static readonly int Flips = int.Parse(
-        Environment.GetEnvironmentVariable("CAIRN_STORE_FLIPS") ?? "300", CultureInfo.InvariantCulture);
+    private static readonly int Flips = Environment.GetEnvironmentVariable("CAIRN_STORE_FLIPS") is { } text
+        ? int.Parse(text, CultureInfo.InvariantCulture)
+        : Campaign.Choose(quick: 100, full: 300);
 
     private static readonly StoreOptions Options =
         TemporaryStore.Small with

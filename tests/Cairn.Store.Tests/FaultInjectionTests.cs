@@ -23,6 +23,7 @@ public sealed class FaultInjectionTests
             MaxStagedBytes = 256 << 10,
             WalFileBytes = 256 << 10,
             IndexMemoryBytes = 8 << 20,
+            IndexPool = new IndexCache.Pool(),
         };
 
     private static readonly PgId Pg = new(1, 0);
@@ -39,7 +40,10 @@ public sealed class FaultInjectionTests
     {
         int stops = 0;
         int runs = 0;
-        for (int failing = 1; failing < 400; failing += 13, runs++)
+
+        // The steps are odd, so that the runs alternate between committing with and without a ring.
+        int step = fault == InjectedFault.Slow ? Campaign.Choose(quick: 101, full: 13) : 13;
+        for (int failing = 1; failing < 400; failing += step, runs++)
         {
             var storage = new FaultStorage();
             ObjectStore.Create(storage, TemporaryStore.Identity, Options);
@@ -346,7 +350,7 @@ public sealed class FaultInjectionTests
         }
 
         device.IsFull = true;
-        for (int round = 1; round <= 10; round++)
+        for (int round = 1; round <= Campaign.Choose(quick: 4, full: 10); round++)
         {
             try
             {
@@ -429,7 +433,7 @@ public sealed class FaultInjectionTests
         await Write(store, mebibytes << 20);
         var random = new Random(6);
         var last = Task.CompletedTask;
-        for (int i = 0; i < writes; i++)
+        for (int i = 0; i < Campaign.Choose(quick: 8_000, full: writes); i++)
         {
             byte[] piece = new byte[length];
             random.NextBytes(piece);
@@ -478,8 +482,9 @@ public sealed class FaultInjectionTests
             await Submit(new StoreTransaction().Add(new WriteData(new ObjectId(1, "", $"o{o}"), 0, all)), true);
         }
 
+        // Even the short campaign writes more than the store can hold without cleaning.
         byte[] piece = new byte[4096];
-        for (int i = 0; i < 25_000; i++)
+        for (int i = 0; i < Campaign.Choose(quick: 11_000, full: 25_000); i++)
         {
             random.NextBytes(piece);
             await Submit(new StoreTransaction().Add(

@@ -28,13 +28,11 @@ public sealed class IndexTests : IDisposable
 
     /// <summary>Merges are left unfinished, interrupted by newer ones, and resumed after restarts.</summary>
     [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    [InlineData(3)]
+    [MemberData(nameof(Campaign.GetSeeds), 3, MemberType = typeof(Campaign))]
     public void Lookups_and_scans_match_the_model(int seed)
     {
         Random random = new(seed);
-        for (int round = 0; round < 60; round++)
+        for (int round = 0; round < Campaign.Choose(quick: 35, full: 60); round++)
         {
             for (int changes = random.Next(1, round % 10 == 0 ? 3000 : 300); changes > 0; changes--)
             {
@@ -56,7 +54,10 @@ public sealed class IndexTests : IDisposable
         }
 
         Assert.InRange(_engine.Manifest.Tables.Count(), 20, int.MaxValue);
-        Assert.Equal(_model, Scan([(byte)RecordKind.Omap], [byte.MaxValue], int.MaxValue));
+        Assert.Equal(
+            _model,
+            Scan([(byte)RecordKind.Omap], [byte.MaxValue], int.MaxValue),
+            static (a, b) => a.Key.AsSpan().SequenceEqual(b.Key) && a.Value.AsSpan().SequenceEqual(b.Value));
     }
 
     [Fact]

@@ -14,10 +14,7 @@ public sealed class ModelTests
         TemporaryStore.Small with { CapacityBytes = 6 << 20, MaxWalBytes = 2 << 20, WalFileBytes = 256 << 10, MaxStagedBytes = 512 << 10 };
 
     [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    [InlineData(3)]
-    [InlineData(4)]
+    [MemberData(nameof(Campaign.GetSeeds), 4, MemberType = typeof(Campaign))]
     public async Task The_store_matches_the_model_across_restarts_and_checkpoints(int seed) =>
         Assert.Equal(0, await AssertMatchesModel(seed, 600, TemporaryStore.Small));
 

@@ -30,7 +30,7 @@ public sealed partial class PageCacheTests : IDisposable
         byte[] content = new byte[Length];
         using var memory = new AlignedBuffer(Length);
         int cached = 0;
-        for (int i = 0; i < 5_000; i++)
+        for (int i = 0; i < Campaign.Choose(quick: 1_000, full: 5_000); i++)
         {
             int from = random.Next(Blocks) * IBlockFile.BlockSize;
             int count = random.Next(1, Blocks - from / IBlockFile.BlockSize + 1) * IBlockFile.BlockSize;
@@ -75,7 +75,7 @@ public sealed partial class PageCacheTests : IDisposable
         });
 
         using var memory = new AlignedBuffer(Length);
-        for (int i = 0; i < 1_000 && !reader.IsCompleted; i++)
+        for (int i = 0; i < Campaign.Choose(quick: 200, full: 1_000) && !reader.IsCompleted; i++)
         {
             memory.Span[..Length].Fill((byte)i);
             if (isGroup)

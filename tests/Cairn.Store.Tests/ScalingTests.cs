@@ -131,7 +131,7 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
     {
         await using ObjectStore store = ObjectStore.Open(stores.Large.Copy(), Options);
         (FaultRing ring, Random random) = (new(isPolled: false), new(1));
-        for (int round = 0; round < 300; round++)
+        for (int round = 0; round < Campaign.Choose(quick: 60, full: 300); round++)
         {
             StoreTransaction write = new();
             for (int i = 0; i < 100; i++)

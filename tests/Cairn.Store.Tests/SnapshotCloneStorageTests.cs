@@ -96,8 +96,7 @@ public sealed class SnapshotCloneStorageTests
 
     /// <summary>The chain is as deep as a history of hourly snapshots, and the store is cleaned concurrently.</summary>
     [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
+    [MemberData(nameof(Campaign.GetSeeds), 2, MemberType = typeof(Campaign))]
     public async Task Each_clone_keeps_its_content_while_other_clones_are_created_and_removed(int seed)
     {
         StoreOptions options = TemporaryStore.Small with { CapacityBytes = 12 << 20, MaxWalBytes = 2 << 20, WalFileBytes = 256 << 10 };

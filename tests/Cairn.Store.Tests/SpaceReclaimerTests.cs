@@ -133,12 +133,21 @@ public sealed class SpaceReclaimerTests
             Submit(store, [.. Enumerable.Range(0, count).Select(static i => new RemoveObject(GetId(i)))]);
     }
 
+    public static TheoryData<double, bool> GetEmptyingCases()
+    {
+        TheoryData<double, bool> cases = new() { { 0, false }, { 0.6, true } };
+        if (Campaign.IsFull)
+        {
+            cases.Add(0, true);
+            cases.Add(0.6, false);
+        }
+
+        return cases;
+    }
+
     /// <summary>A tombstone is as large as such a record, and the segments that could make room for it all have live data.</summary>
     [Theory]
-    [InlineData(0, false)]
-    [InlineData(0, true)]
-    [InlineData(0.6, false)]
-    [InlineData(0.6, true)]
+    [MemberData(nameof(GetEmptyingCases))]
     public async Task A_store_that_is_full_of_long_omap_keys_can_be_emptied(double fragmentedShare, bool removesKeys)
     {
         StoreOptions options = Options with { CapacityBytes = 28 << 20, MaxWalBytes = 2 << 20 };

@@ -2,9 +2,12 @@ using Cairn.Store.Tests.Faults;
 
 namespace Cairn.Store.Tests.PowerLoss;
 
-/// <summary>Simulates a power loss at every point of one history, and a second one for some of the resulting stores.</summary>
+/// <summary>Simulates a power loss at the points of one history, and a second one for some of the resulting stores.</summary>
 internal sealed class PowerLossCampaign(int seed, bool onDevice = false, bool churn = false, bool split = false)
 {
+    /// <summary>The distance between the cut points that are tested. The seed determines the first one.</summary>
+    public static readonly int Stride = Campaign.Choose(quick: 11, full: 1);
+
     /// <summary>The interval, in cut points, at which the store continues and loses power a second time.</summary>
     private readonly int _secondCrashInterval = onDevice || churn ? 400 : 100;
 
@@ -22,11 +25,17 @@ internal sealed class PowerLossCampaign(int seed, bool onDevice = false, bool ch
         int cuts = 0;
         for (int at = FindFirstAcknowledged(storage.Events); at <= storage.Events.Count; at++)
         {
+            bool crashesAgain = at % _secondCrashInterval == seed % _secondCrashInterval;
+            if (!crashesAgain && at % Stride != seed % Stride)
+            {
+                continue;
+            }
+
             int cutSeed = (seed * 100_000) + at;
             FaultStorage after = cut.CreateImageAt(at, cutSeed);
             int found = await _history.Check(after.Copy(), cut.Acknowledged, $"cut at {at} of {storage.Events.Count}");
             cuts++;
-            if (at % _secondCrashInterval == seed % _secondCrashInterval)
+            if (crashesAgain)
             {
                 cuts += await ContinueAndCut(after, found, $"cut at {at} of {storage.Events.Count}", cutSeed);
                 cuts += await KillThenCut(storage.Events, at, cutSeed);
@@ -52,7 +61,7 @@ internal sealed class PowerLossCampaign(int seed, bool onDevice = false, bool ch
         var cut = new PowerLossSimulator(storage.Events, storage.Names);
         storage.Record(new AcknowledgedEvent(found));
         await _history.Run(storage, found, CrashHistory.TransactionsAfterCrash, new Random(cutSeed));
-        return await CutAtEveryEvent(storage.Events, cut, 1, $"{context}, then", cutSeed);
+        return await CutAtEvents(storage.Events, cut, 1, $"{context}, then", cutSeed);
     }
 
     /// <summary>Kills the process, which loses nothing, continues the history, and then cuts the power.</summary>
@@ -62,13 +71,13 @@ internal sealed class PowerLossCampaign(int seed, bool onDevice = false, bool ch
         int acknowledged = events.Take(at).OfType<AcknowledgedEvent>().Last().Count;
         int found = await _history.Check(storage.Copy(), acknowledged, $"killed at {at}");
         await _history.Run(storage, found, CrashHistory.TransactionsAfterCrash, new Random(cutSeed));
-        return await CutAtEveryEvent(storage.Events, new PowerLossSimulator(storage.Events), at, $"killed at {at}, then", cutSeed);
+        return await CutAtEvents(storage.Events, new PowerLossSimulator(storage.Events), at, $"killed at {at}, then", cutSeed);
     }
 
-    private async Task<int> CutAtEveryEvent(IReadOnlyList<DiskEvent> events, PowerLossSimulator cut, int from, string context, int cutSeed)
+    private async Task<int> CutAtEvents(IReadOnlyList<DiskEvent> events, PowerLossSimulator cut, int from, string context, int cutSeed)
     {
         int cuts = 0;
-        for (int at = from; at <= events.Count; at++)
+        for (int at = from + (int)((uint)cutSeed % Stride); at <= events.Count; at += Stride)
         {
             FaultStorage after = cut.CreateImageAt(at, cutSeed + at);
             await _history.Check(after, cut.Acknowledged, $"{context} cut at {at} of {events.Count}");

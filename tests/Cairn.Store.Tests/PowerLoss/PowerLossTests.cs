@@ -5,6 +5,7 @@ namespace Cairn.Store.Tests.PowerLoss;
 /// <summary>
 /// Cuts the power at every write and sync of random histories, restarts, and checks that all acknowledged transactions are present and that
 /// no transaction is partial. <c>scripts/soak store</c> runs more cuts with CAIRN_STORE_CUTS and other histories with CAIRN_STORE_SEED.
+/// A short <see cref="Campaign"/> runs the same histories, but tests only a sample of their cut points.
 /// </summary>
 public sealed class PowerLossTests
 {
@@ -49,7 +50,7 @@ public sealed class PowerLossTests
     public async Task Power_loss_during_segment_cleaning_and_reuse_leaves_a_valid_prefix(bool onDevice)
     {
         int cuts = await new PowerLossCampaign(FirstSeed + 7, onDevice, churn: true).Run(honorsSyncs: true);
-        Assert.True(cuts > 400, $"{cuts} cut points");
+        Assert.True(cuts > 400 / PowerLossCampaign.Stride, $"{cuts} cut points");
     }
 
     [Theory]
@@ -58,7 +59,7 @@ public sealed class PowerLossTests
     public async Task Power_loss_on_a_store_with_two_devices_leaves_a_valid_prefix(bool churn)
     {
         int cuts = await new PowerLossCampaign(FirstSeed + 2, onDevice: true, churn, split: true).Run(honorsSyncs: true);
-        Assert.True(cuts > 200, $"{cuts} cut points");
+        Assert.True(cuts > 200 / PowerLossCampaign.Stride, $"{cuts} cut points");
     }
 
     [Fact]
