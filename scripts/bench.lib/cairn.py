@@ -95,7 +95,7 @@ class Cairn:
         raise BenchError("timed out waiting for the workload to start")
 
     def fill(self, size, objects, name="fill"):
-        self.command("bench", "write", "-p", "bench", "--size", size, "--objects", objects, "--seconds", "0s", "--name", name, "--keep")
+        self.command("bench", "write", "-p", "bench", "--size", size, "--objects", objects, "--duration", "0s", "--name", name, "--keep")
 
     def osds_up(self):
         return json.loads(self.command("status", "--format", "json"))["osds"]["up"]
@@ -147,4 +147,4 @@ class Cairn:
         }
 
     def _run_bench(self, work, *arguments, in_flight, seconds):
-        return self.command("bench", work, "-p", "bench", "-t", in_flight, "--seconds", f"{seconds}s", *arguments, "--format", "json")
+        return self.command("bench", work, "-p", "bench", "-t", in_flight, "--duration", f"{seconds}s", *arguments, "--format", "json")

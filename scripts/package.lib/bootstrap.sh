@@ -37,7 +37,6 @@ create_users() {
     mkdir -p /var/lib/cairn
     chmod 0755 /var/lib/cairn # This comes first, or running daemons would be locked out for a moment, and stop.
     chown root:root /var/lib/cairn
-    # An existing directory keeps its owner, because a monitor may still run as cairn. systemd changes the owner at the next start.
     [ -e /var/lib/cairn/mon ] || { mkdir -m 0750 /var/lib/cairn/mon && chown -h cairn-mon:cairn-mon /var/lib/cairn/mon; }
     [ -e /var/lib/cairn/osd ] || { mkdir -m 0750 /var/lib/cairn/osd && chown -h cairn:cairn /var/lib/cairn/osd; }
 }
