@@ -284,13 +284,6 @@ groups:
         annotations:
           summary: "Daemons are rejecting clients because another client is exhausting their resources"
           command: "cairn health detail"
-      - alert: CairnClientNameCollision
-        expr: (ceph_health_detail{name="CLIENT_NAME_COLLISION"} == 1) unless on (cluster, name) cairn_health_muted
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: "Clients whose names have the same hash can suppress each other's writes"
-          command: "cairn health detail"
       - alert: CairnPersistentWarning
         expr: >-
           (ceph_health_detail{name=~"DAEMON_METRICS_UNAVAILABLE|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS"} == 1

@@ -22,7 +22,7 @@ public sealed class RescueTests
         await cluster.CairnAsync("volume", "create", "early/old-name", "1M");
         await cluster.CairnAsync("mon", "backup", backup);
         await cluster.CairnAsync("volume", "rename", "early/old-name", "new-name");
-        await WaitForDirectoryEntryAsync(cluster, "early", VolumeDirectory.GetNameKey("new-name"));
+        await WaitForDirectoryRecordAsync(cluster, "early", static r => r.Name == "new-name");
         await LoseMonitorsAndRecoverAsync(
             cluster,
             lost: ["mon.a", "mon.b", "mon.c"],
@@ -170,17 +170,21 @@ public sealed class RescueTests
         await data.Clones.CreateAsync("golden", "v1", "clone", await VolumePool.OpenAsync(client, "clones"));
         VolumeInfo removed = await data.CreateAsync("removed", 1 << 20);
         await data.RemoveAsync(removed);
-        await WaitForDirectoryEntryAsync(cluster, "clones", VolumeDirectory.GetNameKey("clone"));
-        await WaitForDirectoryEntryAsync(cluster, "data", $"trash/{removed.Id}");
+        await WaitForDirectoryRecordAsync(cluster, "clones", static r => r.Name == "clone");
+        await WaitForDirectoryRecordAsync(cluster, "data", r => r.Id == removed.Id && r.Trash is not null);
     }
 
     /// <summary>A command waits only briefly for the backup of the catalog, which may take longer on a busy machine.</summary>
-    private static async Task WaitForDirectoryEntryAsync(TestCluster cluster, string pool, string key)
+    private static async Task WaitForDirectoryRecordAsync(TestCluster cluster, string pool, Func<VolumeRecord, bool> matches)
     {
         await using CairnClient client = await cluster.ConnectAsync();
         PoolContext context = await client.OpenPoolAsync(pool);
-        await Hang.UntilAsync(async () => (await context.FindObjectsAsync([VolumeDirectory.ObjectName]))[0]
-            && (await context.GetOmapAsync(VolumeDirectory.ObjectName, [key])).Count == 1);
+        await Hang.UntilAsync(async () => (await context.FindObjectsAsync([VolumeDirectory.ObjectName]))[0]);
+        await Hang.UntilAsync(async () =>
+        {
+            OmapPage page = await context.GetOmapRangeAsync(VolumeDirectory.ObjectName, null, 1000);
+            return VolumeDirectory.Decode(context.PoolId, page.Entries).Any(volume => matches(volume.Record));
+        });
     }
 
     private static async Task VerifyVolumesAsync(TestCluster cluster, CairnClient client)

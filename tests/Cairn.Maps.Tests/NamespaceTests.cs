@@ -46,7 +46,7 @@ public sealed class NamespaceTests
     public void A_trashed_namespace_rejects_writes_and_is_purged_only_when_the_map_marks_it()
     {
         var id = new NamespaceId(1, "n");
-        NamespaceState trashed = new(id) { Removal = new NamespaceTrashInfo(100, 0, "", []) };
+        NamespaceState trashed = new(id) { Removal = new NamespaceTrashInfo(100, 0, "") };
         OsdMap map = _map with { Namespaces = _map.Namespaces.Add(id, trashed) };
         Assert.NotNull(map.GetFenceReason(1, "n", "client.a", 7, LockedIn));
         Assert.False(map.IsNamespacePurging(1, "n"));

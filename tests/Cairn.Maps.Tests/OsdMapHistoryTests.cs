@@ -149,7 +149,7 @@ public sealed class OsdMapHistoryTests
         state = (weight % 4) switch
         {
             0 => new NamespaceState(id),
-            1 => state with { Removal = new NamespaceTrashInfo(weight, 5, "db", [1, 2, 3]) { PurgeStartedIn = new Epoch(weight % 3) } },
+            1 => state with { Removal = new NamespaceTrashInfo(weight, 5, "db") { PurgeStartedIn = new Epoch(weight % 3) } },
             _ => state with
             {
                 Writers = state.Writers.Add(new NamespaceWriter("client.a", weight, "h1", 7, map.Epoch.Next)

@@ -16,7 +16,7 @@ public sealed class AuthCommandTests
     [InlineData("", "allow r")]
     public void A_conditional_change_does_not_overwrite_capabilities_that_its_sender_has_not_seen(string expected, string result)
     {
-        World world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+        World world = World.WithOsds(3);
         world.Command(new Command { AuthAdd = new() { Entity = "client.a", Caps = new() { Mon = "allow r" } } });
         AuthCaps change = new() { Entity = "client.a", Caps = new() { Mon = "allow rw" }, Expected = new() { Mon = expected } };
 
@@ -50,24 +50,6 @@ public sealed class AuthCommandTests
     }
 
     [Fact]
-    public void Health_reports_colliding_names_from_an_earlier_release_until_one_is_removed()
-    {
-        const string Twin = "client.k8s-bbcbbbbcbcbbccbbcbccccbccbccbccbbbbbbbbbbbbb";
-        World old = new(FeatureGates.ObjectLeases - 1);
-        string[] GetDetails() =>
-        [
-            .. HealthEvaluator.Evaluate(new HealthInput(old.State, old.Map, [], new ClusterStats(), ["a"], ["a"], 1, 0)).Checks
-                .Where(static c => c.Code == "CLIENT_NAME_COLLISION").SelectMany(static c => c.Detail),
-        ];
-        old.Command(CreateAddCommand("client.app", "allow r", "allow rw"));
-        old.Command(CreateAddCommand(Twin, "allow r", "allow rw pool=x"));
-        Assert.StartsWith($"client.app, {Twin}:", Assert.Single(GetDetails()), StringComparison.Ordinal);
-
-        old.Command(new Command { AuthRemove = new AuthRemove { Entity = Twin } });
-        Assert.Empty(GetDetails());
-    }
-
-    [Fact]
     public void No_client_has_the_hash_of_a_daemon() => Assert.All(
         // CRC-32C: that of mon.a, and 1.
         ["client.cbbcbccbbcccbbccbccccbccbccbcbccbbbbbbbb", "client.bbbbbbccccbbbbccccbbbbccbcbcbbbbbbbbbbbb"],
@@ -93,7 +75,7 @@ public sealed class AuthCommandTests
     [Fact]
     public void Grants_are_added_to_all_hosts_or_to_none()
     {
-        World world = World.WithOsds(1, featureLevel: FeatureGates.Latest);
+        World world = World.WithOsds(1);
         CommandStatus Grant(bool add, string pool, params string[] hosts) =>
             world.Command(new Command { HostGrant = new() { Hosts = { hosts }, Pools = { pool }, Add = add } }).Status;
         world.Command(CreateAddCommand("client.backup", "allow r", "allow r"));

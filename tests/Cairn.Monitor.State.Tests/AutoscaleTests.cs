@@ -128,14 +128,6 @@ public sealed class AutoscaleTests
         Assert.All([split, migration], step => ResultAssert.Is(ErrorCode.ConcurrentChange, _world.Command(new Command { PoolSet = step })));
     }
 
-    [Fact]
-    public void A_new_pool_has_no_autoscale_mode_while_older_monitors_are_present()
-    {
-        World older = World.WithOsds(3, logFeatureLevel: FeatureGates.Operations - 1);
-        older.Command(new PoolDefaults(3, 0, 32).ApplyTo(new Command { PoolCreate = new PoolCreate { Name = "data" } }));
-        Assert.Empty(older.Map.FindPool("data")!.Options);
-    }
-
     /// <summary>Returns the fraction of all hashes that belong to a new PG.</summary>
     private static double GetMovedFraction(Pool before, Pool after)
     {

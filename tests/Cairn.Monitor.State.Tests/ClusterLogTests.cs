@@ -72,14 +72,6 @@ public sealed class ClusterLogTests
     }
 
     [Fact]
-    public void Nothing_is_logged_while_a_monitor_does_not_support_the_cluster_log()
-    {
-        World world = World.WithOsds(1, logFeatureLevel: FeatureGates.ClusterLog - 1);
-        Assert.Equal(CommandStatus.Refused, world.Apply(CreateHealthChange("OSD_DOWN"))[0].Status);
-        Assert.Empty(world.State.Log.GetRecords());
-    }
-
-    [Fact]
     public void The_most_frequent_records_are_trimmed_first_and_the_rest_survive_a_snapshot()
     {
         _world.Command(new Command { OsdOut = new OsdOut { Osds = { 1 } } });

@@ -1,6 +1,5 @@
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Keys;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
@@ -14,7 +13,7 @@ public sealed class CommandPolicyTests
     private const string Operator = "profile operator";
     private const string Owner = "profile pool-owner pool=mine";
 
-    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+    private readonly World _world = World.WithOsds(3);
 
     private static IEnumerable<FieldDescriptor> Actions => Command.Descriptor.Oneofs[0].Fields;
 
@@ -153,12 +152,6 @@ public sealed class CommandPolicyTests
         _world.Command(new Command { AuthAdd = new() { Entity = "client.gw", Caps = new() { Mon = $"profile gateway user={pattern}" } } });
         Assert.Equal(isAllowed, MonCaps.GetActAsDenial(_world.Map, "client.gw", user) is null);
     }
-
-    [Fact]
-    public void Roles_cannot_be_granted_while_an_older_monitor_runs() => ResultAssert.Is(
-        ErrorCode.UpgradeRequired,
-        new World(FeatureGates.Administration - 1)
-            .Command(new() { AuthAdd = new() { Entity = "client.a", Caps = new() { Mon = Operator } } }));
 
     private bool Allows(string caps, Command command) => CommandPolicy.Allows(_world.State, "client.test", MonCaps.Parse(caps), command);
 

@@ -144,16 +144,11 @@ public sealed class CrushCommandTests
         Assert.Single(_world.Events, static e => e.Message.StartsWith("osd.2 moved", StringComparison.Ordinal));
     }
 
-    /// <summary>Older releases refused such a map, and an old entry must have the same effect on every monitor as it had on them.</summary>
     [Fact]
     public void The_CRUSH_map_of_a_cluster_with_large_disks_can_be_set_again()
     {
         AssertOk(new Command { CrushReweightSubtree = new CrushReweightSubtree { Bucket = "default", Weight = 109.14 } });
         Command set = new() { CrushSetMap = new CrushSetMap { Text = CrushText.Write(_world.Map.Crush) } };
-        LogEntry older = new() { StampUnixMs = _world.NowMs, Limits = World.Limits, FeatureLevel = FeatureGates.PreservedWeights };
-        older.Changes.Add(_world.Change(set));
-        MonitorState then = _world.State with { ActiveFeatureLevel = FeatureGates.PreservedWeights };
-        ResultAssert.Is(ErrorCode.CrushMapInvalid, then.Apply(older).Results[0], "100");
         AssertOk(set);
     }
 
@@ -292,11 +287,8 @@ public sealed class CrushCommandTests
     public void A_refused_CRUSH_map_leaves_only_its_result_in_the_log()
     {
         Change change = _world.Change(new Command { CrushSetMap = new CrushSetMap { Text = "no map" + new string(' ', 100_000) } });
-        LogEntry entry = new() { FeatureLevel = FeatureGates.Latest, Changes = { change } };
+        LogEntry entry = new() { FeatureLevel = FeatureLevel.Latest, Changes = { change } };
         AppliedEntry tried = _world.State.Apply(entry);
-        Assert.False(
-            ExpensiveCommandFilter.ReplaceRefusedCommands(
-                new LogEntry(entry) { FeatureLevel = FeatureGates.Operations - 1 }, tried.Results));
         Assert.True(ExpensiveCommandFilter.ReplaceRefusedCommands(entry, tried.Results));
         Assert.Null(entry.Changes[0].Command);
         Assert.Equal(tried.Results[0], _world.Apply([.. entry.Changes])[0]);

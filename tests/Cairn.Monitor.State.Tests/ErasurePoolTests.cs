@@ -1,13 +1,12 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Tests;
 
 public sealed class ErasurePoolTests
 {
-    private readonly World _world = World.WithOsds(6, featureLevel: FeatureGates.Latest);
+    private readonly World _world = World.WithOsds(6);
 
     [Theory]
     [InlineData(2, 1, 2)]
@@ -34,25 +33,6 @@ public sealed class ErasurePoolTests
 
         Assert.Contains(reason, _world.CreateErasurePool("p", k, m).Message, StringComparison.Ordinal);
         Assert.Same(before, _world.Map);
-    }
-
-    [Fact]
-    public void An_older_OSD_and_an_erasure_coded_pool_exclude_each_other()
-    {
-        void Boot(ulong incarnation, uint level)
-        {
-            _world.MarkDown(5);
-            _world.Apply(new Change { OsdBooted = World.CreateBoot(5, incarnation, featureLevel: level) });
-        }
-
-        Boot(2, FeatureGates.ErasureCoding - 1);
-        Assert.Contains("osd.5", _world.CreateErasurePool("p", 2, 1).Message, StringComparison.Ordinal);
-
-        Boot(3, FeatureGates.ErasureCoding);
-        Assert.Equal(CommandStatus.Ok, _world.CreateErasurePool("p", 2, 1).Status);
-
-        Boot(4, FeatureGates.ErasureCoding - 1);
-        Assert.False(_world.Osd(5).Up);
     }
 
     [Theory]

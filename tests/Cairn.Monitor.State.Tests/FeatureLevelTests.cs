@@ -13,10 +13,10 @@ public sealed class FeatureLevelTests
     [Fact]
     public void Entries_use_the_highest_level_that_all_monitors_support_and_never_a_lower_one_than_before()
     {
-        Assert.Equal(
-            FeatureGates.LinearHistory, FeatureGates.Negotiate(current: 0, [FeatureGates.LinearHistory, FeatureGates.LinearHistory]));
-        Assert.Equal(FeatureLevel.Unannounced, FeatureGates.Negotiate(current: 0, [FeatureGates.LinearHistory, 0]));
-        Assert.Equal(FeatureGates.LinearHistory, FeatureGates.Negotiate(FeatureGates.LinearHistory, [FeatureGates.LinearHistory, 0]));
+        Assert.Equal(FeatureLevel.TestOnly, FeatureLevel.Negotiate(current: 0, [FeatureLevel.TestOnly, FeatureLevel.TestOnly]));
+        Assert.Equal(FeatureLevel.Latest, FeatureLevel.Negotiate(current: 0, [FeatureLevel.TestOnly, FeatureLevel.Latest]));
+        Assert.Equal(FeatureLevel.Oldest, FeatureLevel.Negotiate(current: 0, [FeatureLevel.TestOnly, 0]));
+        Assert.Equal(FeatureLevel.TestOnly, FeatureLevel.Negotiate(FeatureLevel.TestOnly, [FeatureLevel.TestOnly, 0]));
     }
 
     [Fact]
@@ -28,7 +28,7 @@ public sealed class FeatureLevelTests
         {
             StampUnixMs = world.NowMs,
             ClockMs = world.NowMs,
-            FeatureLevel = FeatureLevel.Unannounced,
+            FeatureLevel = Conversion.ProvisionalLevel.Level,
             Changes = { world.Change(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } }) },
         }).State;
         Assert.Equal(before.Digest, after.Map!.Parent);
@@ -39,33 +39,61 @@ public sealed class FeatureLevelTests
     public void Entries_and_snapshots_from_a_newer_release_are_rejected()
     {
         Assert.Throws<UnsupportedFeatureLevelException>(
-            static () => MonitorState.Empty.Apply(new LogEntry { FeatureLevel = FeatureGates.Latest + 1 }));
-        byte[] snapshot = MonitorStateCodec.Encode(new World().State with { ActiveFeatureLevel = FeatureGates.Latest + 1 });
+            static () => MonitorState.Empty.Apply(new LogEntry { FeatureLevel = FeatureLevel.Latest + 1 }));
+        byte[] snapshot = MonitorStateCodec.Encode(new World().State with { ActiveFeatureLevel = FeatureLevel.Latest + 1 });
         Assert.Throws<UnsupportedFeatureLevelException>(() => MonitorStateCodec.Decode(snapshot));
     }
 
-    [Fact]
-    public void The_OSD_feature_level_is_that_of_the_oldest_OSD()
+    [Theory]
+    [InlineData(0u, 0)]
+    [InlineData(3u, 0)]
+    [InlineData(8u, 1)]
+    [InlineData(15u, 1)]
+    [InlineData(17u, 1)]
+    public void Entries_and_snapshots_from_before_the_first_release_are_rejected(uint level, long clockMs)
     {
-        World world = World.WithOsds(2);
-        Assert.Equal(FeatureLevel.Unannounced, world.State.MinOsdFeatureLevel);
+        LogEntry entry = new() { FeatureLevel = level, ClockMs = clockMs };
+        var error = Assert.Throws<UnsupportedFeatureLevelException>(() => MonitorState.Empty.Apply(entry));
+        ErrorAssert.Is(ErrorCode.NotSupported, error, "older than 0.1");
+
+        byte[] snapshot = MonitorStateCodec.Encode(new World().State with { ActiveFeatureLevel = level, ClockMs = clockMs });
+        error = Assert.Throws<UnsupportedFeatureLevelException>(() => MonitorStateCodec.Decode(snapshot));
+        ErrorAssert.Is(ErrorCode.NotSupported, error, "older than 0.1");
+    }
+
+    [Fact]
+    public void A_provisional_entry_whose_effect_cannot_be_reproduced_is_rejected()
+    {
+        World world = World.WithOsds(3, logFeatureLevel: Conversion.ProvisionalLevel.Level);
+        Assert.Throws<UnsupportedFeatureLevelException>(() => world.CreatePool(".."));
+    }
+
+    [Fact]
+    public void An_OSD_from_before_the_first_release_cannot_boot() =>
+        Assert.False(World.WithOsds(1, featureLevel: FeatureLevel.Oldest - 1).Osd(0).Up);
+
+    [Fact]
+    public void A_new_level_is_required_once_the_monitors_and_all_OSDs_support_it()
+    {
+        World world = World.WithOsds(2, logFeatureLevel: FeatureLevel.TestOnly);
         ClusterStats stats = new();
-        for (int osd = 0; osd < 2; osd++)
-        {
-            stats.Record(world.Map, new OsdStat { Osd = osd, UpFrom = world.Osd(osd).UpFrom.Value, FeatureLevel = FeatureGates.Latest }, [],
-                nowMs: 0);
-            OsdFeatureLevel[] updates = [.. OsdFeatureLevelDetector.FindChanges(world.State, world.Map, stats)];
-            world.Apply([.. updates.Select(static p => new Change { OsdFeatureLevel = p })]);
-            Assert.Equal(osd == 0 ? FeatureLevel.Unannounced : FeatureGates.Latest, world.State.MinOsdFeatureLevel);
-        }
-
+        stats.Record(world.Map, new OsdStat { UpFrom = world.Osd(0).UpFrom.Value, FeatureLevel = FeatureLevel.TestOnly }, [], nowMs: 0);
+        world.Apply(new Change { OsdFeatureLevel = Assert.Single(OsdFeatureLevelDetector.FindChanges(world.State, world.Map, stats)) });
         Assert.Empty(OsdFeatureLevelDetector.FindChanges(world.State, world.Map, stats));
-        Assert.Equal(FeatureGates.Latest, MonitorStateCodec.Decode(MonitorStateCodec.Encode(world.State)).MinOsdFeatureLevel);
 
-        // A down OSD counts, and so does one that returns with an older release.
+        // An OSD that is down counts too.
         world.MarkDown(1);
-        Assert.Equal(FeatureGates.Latest, world.State.MinOsdFeatureLevel);
-        world.Reboot(1);
-        Assert.Equal(FeatureLevel.Unannounced, world.State.MinOsdFeatureLevel);
+        Assert.Equal(FeatureLevel.Latest, world.State.MinOsdFeatureLevel);
+        Assert.Null(OsdFeatureLevelDetector.FindRequiredLevel(world.State, world.Map));
+
+        world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 2, featureLevel: FeatureLevel.TestOnly) });
+        Assert.Null(OsdFeatureLevelDetector.FindRequiredLevel(world.State with { ActiveFeatureLevel = FeatureLevel.Latest }, world.Map));
+        world.Apply(OsdFeatureLevelDetector.FindRequiredLevel(world.State, world.Map)!);
+        world.State = MonitorStateCodec.Decode(MonitorStateCodec.Encode(world.State));
+        Assert.Equal(FeatureLevel.TestOnly, world.State.MinOsdFeatureLevel);
+        Assert.Equal(FeatureLevel.TestOnly, world.Map.RequiredOsdLevel);
+
+        world.MarkDown(1);
+        ResultAssert.Is(ErrorCode.UpgradeRequired, world.Reboot(1, incarnation: 3), "osd.1");
     }
 }

@@ -29,7 +29,7 @@ public sealed class HistoryLossDetectorTests
         other = other.Apply(new Wire.LogEntry
         {
             StampUnixMs = _world.NowMs,
-            FeatureLevel = Applying.FeatureGates.Latest,
+            FeatureLevel = FeatureLevel.Latest,
             Changes = { _world.Change(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } }) },
         }).State;
         Assert.Equal(newer.Epoch, other.Epoch);

@@ -6,7 +6,7 @@ namespace Cairn.Monitor.State.Tests;
 
 public sealed class HostTokenTests
 {
-    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+    private readonly World _world = World.WithOsds(3);
 
     [Fact]
     public void The_claims_for_the_daemons_of_a_host_end_with_its_token()
@@ -26,7 +26,7 @@ public sealed class HostTokenTests
     {
         _world.MarkDown(1);
         Create(1, "osd.1");
-        _world.Apply(new Wire.Change { OsdBooted = World.CreateBoot(1, incarnation: 99, featureLevel: FeatureGates.Latest) });
+        _world.Apply(new Wire.Change { OsdBooted = World.CreateBoot(1, incarnation: 99) });
         ResultAssert.Is(ErrorCode.InUse, Redeem(1, "osd.1"));
         Assert.True(_world.Osd(1).Up);
     }

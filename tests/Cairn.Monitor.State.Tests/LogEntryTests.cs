@@ -29,6 +29,7 @@ public sealed class LogEntryTests
         LogEntry entry = new()
         {
             StampUnixMs = 1,
+            FeatureLevel = Maps.FeatureLevel.Latest,
             Changes = { new World().Change(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.Fsid) } }) },
         };
         AppliedEntry applied = MonitorState.Empty.Apply(entry);
@@ -117,19 +118,6 @@ public sealed class LogEntryTests
         world.Apply(new Change { Expire = new Expire() });
         Assert.Equal((0, 0), (world.Map.Blocklist.Count, world.State.Mutes.Count));
         Assert.Equal(600_000, world.State.ClockMs - world.State.GetOsdRecord(new OsdId(0)).DownSinceUnixMs);
-    }
-
-    [Fact]
-    public void Cluster_time_continues_from_the_timestamps_of_an_older_release()
-    {
-        MonitorState state = MonitorState.Empty.Apply(new LogEntry { StampUnixMs = 5_000, FeatureLevel = FeatureGates.PreservedWeights })
-            .State;
-        Assert.Equal((5_000, 5_000), (state.ClockMs, state.StampUnixMs));
-        state = state.Apply(new LogEntry { StampUnixMs = 4_000, FeatureLevel = FeatureGates.PreservedWeights }).State;
-        Assert.Equal((5_000, 5_000), (state.ClockMs, state.StampUnixMs));
-        state = MonitorStateCodec.Decode(new MonitorSnapshot { StampUnixMs = 5_000 }.ToByteArray());
-        state = state.Apply(new LogEntry { StampUnixMs = 900_000, ClockMs = 5_100, FeatureLevel = FeatureGates.LinearHistory }).State;
-        Assert.Equal((5_100, 900_000), (state.ClockMs, state.StampUnixMs));
     }
 
     [Fact]

@@ -33,7 +33,8 @@ public sealed class MonitorRecoveryPlanTests
 
         MonitorState recovered = GetOsdMaps(1).Recover(backup);
 
-        Assert.Equal(newest with { Epoch = newest.Epoch.Next, Parent = newest.Digest, Monitors = recovered.Map!.Monitors }, recovered.Map);
+        OsdMap successor = newest with { Epoch = newest.Epoch.Next, Parent = newest.Digest };
+        Assert.Equal(successor with { Monitors = recovered.Map!.Monitors, NewestSnapshot = recovered.Map.NewestSnapshot }, recovered.Map);
         Assert.Equal([SoleMonitor], recovered.Map.Monitors.Members);
         Assert.True(recovered.Map.Monitors.Version > newest.Monitors.Version);
         Assert.Equal(hasBackup ? 1 : 0, recovered.Config.Count);
@@ -56,9 +57,10 @@ public sealed class MonitorRecoveryPlanTests
     [InlineData(true, true)]
     [InlineData(true, false)]
     [InlineData(false, true)]
+    [InlineData(false, false)]
     public void Snapshot_IDs_that_the_lost_monitors_may_have_assigned_are_not_reused(bool hasBackup, bool hadSnapshots)
     {
-        World world = World.WithOsds(3, featureLevel: Applying.FeatureGates.Latest);
+        World world = World.WithOsds(3);
         world.CreatePool("vms");
         var name = new NamespaceName { Pool = 1, Namespace = "a" };
         var create = new Command { SnapshotCreate = new SnapshotCreate { Namespaces = { name } } };
@@ -117,7 +119,7 @@ public sealed class MonitorRecoveryPlanTests
 
         MonitorState recovered = GetOsdMaps(0).Recover(backup);
 
-        Wire.LogEntry later = new() { ClockMs = recovered.ClockMs + 1000, FeatureLevel = Applying.FeatureGates.Latest };
+        Wire.LogEntry later = new() { ClockMs = recovered.ClockMs + 1000, FeatureLevel = FeatureLevel.Latest };
         later.Changes.Add(new Wire.Change { Expire = new Wire.Expire() });
         Assert.Contains("client.old", recovered.Apply(later).State.Map!.Blocklist.Keys);
     }
@@ -158,7 +160,7 @@ public sealed class MonitorRecoveryPlanTests
 
     private OsdState Boot(MonitorState state, int osd)
     {
-        Wire.LogEntry entry = new() { StampUnixMs = _world.NowMs, FeatureLevel = Applying.FeatureGates.Latest };
+        Wire.LogEntry entry = new() { StampUnixMs = _world.NowMs, FeatureLevel = FeatureLevel.Latest };
         entry.Changes.Add(new Wire.Change { OsdBooted = World.CreateBoot(osd, incarnation: 9) });
         return state.Apply(entry).State.Map!.GetOsd(new OsdId(osd))!;
     }

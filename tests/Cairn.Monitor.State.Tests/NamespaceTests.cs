@@ -13,12 +13,11 @@ namespace Cairn.Monitor.State.Tests;
 /// <summary>Tests namespace locks and the trash, which clients use directly for volumes until the monitors own the catalog.</summary>
 public sealed class NamespaceTests
 {
-    private const string Volume = "volume:db";
-    private const long Week = 7 * 24 * 3_600_000L;
+    private const string Volume = "db";
 
     private static readonly NamespaceId Id = new(1, Volume);
 
-    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest, logFeatureLevel: FeatureGates.Operations);
+    private readonly World _world = World.WithOsds(3);
 
     public NamespaceTests() => _world.CreatePool("vms");
 
@@ -113,44 +112,10 @@ public sealed class NamespaceTests
         Assert.Single(Current!.Writers);
     }
 
-    /// <summary>Retention uses cluster time, so a wall clock that is years ahead purges nothing.</summary>
-    [Fact]
-    public void The_trash_retains_a_namespace_for_its_full_period_regardless_of_the_wall_clock()
-    {
-        Acquire(1, CurrentEpoch);
-        Assert.Equal(CommandStatus.Ok, MoveToTrash(Week).Status);
-        Assert.Empty(Current!.Writers);
-        Assert.Equal(CommandStatus.Refused, Acquire(2, CurrentEpoch).Status);
-        _world.WallAheadMs = 100 * Week;
-        _world.NowMs += Week - 1;
-        _world.Apply(new Change { Expire = new Expire() });
-        Assert.False(Current!.Removal!.IsBeingDeleted);
-        Assert.Equal("note", ByteString.CopyFrom([.. Current.Removal.RestoreData]).ToStringUtf8());
-
-        _world.NowMs += 1;
-        _world.Apply(new Change { Expire = new Expire() });
-        Assert.Equal(_world.Map.Epoch, Current!.Removal!.PurgeStartedIn);
-        Assert.Equal(CommandStatus.Refused, Restore().Status);
-    }
-
-    [Fact]
-    public void A_trashed_namespace_can_be_restored_or_purged_immediately()
-    {
-        MoveToTrash(Week);
-        Assert.Equal(CommandStatus.Ok, Restore().Status);
-        Assert.Null(Current);
-        Assert.Equal(CommandStatus.NotFound, Restore().Status);
-
-        MoveToTrash(Week);
-        Assert.Equal(CommandStatus.Ok, MoveToTrash(keepMs: 0).Status);
-        Assert.True(Current!.Removal!.IsBeingDeleted);
-        Assert.Equal("db", Current.Removal.Label);
-    }
-
     [Fact]
     public void A_namespace_is_pruned_once_every_PG_has_reported_its_objects_purged()
     {
-        MoveToTrash(keepMs: 0);
+        _world.StartPurge(Id);
         uint purgeEpoch = Current!.Removal!.PurgeStartedIn.Value;
         PgView[] pgs = [.. Enumerable.Range(0, 8).Select(i => CreateView((uint)i, purgeEpoch))];
         Assert.Empty(PurgeCompletionDetector.Evaluate(_world.Map, () => [.. pgs[1..], CreateView(0, purgeEpoch - 1)]));
@@ -163,28 +128,6 @@ public sealed class NamespaceTests
         // A client that has not seen the removal must not resurrect the namespace.
         Assert.Equal(CommandStatus.Exists, Acquire(1, seenEpoch).Status);
         Assert.Equal(CommandStatus.Ok, Acquire(1, CurrentEpoch).Status);
-    }
-
-    [Fact]
-    public void Locking_is_refused_while_an_OSD_runs_an_older_release_and_such_OSDs_cannot_boot_afterward()
-    {
-        World world = World.WithOsds(2, featureLevel: FeatureGates.Latest, logFeatureLevel: FeatureGates.Operations);
-        world.CreatePool("vms", size: 2);
-        world.MarkDown(1);
-        world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 2) });
-        ChangeResult refused = world.Command(CreateAcquireCommand(1, world.Map.Epoch.Value));
-        Assert.Equal(CommandStatus.Refused, refused.Status);
-        ResultAssert.Is(ErrorCode.UpgradeRequired, refused, "osd.1");
-
-        world.MarkDown(1);
-        Assert.Equal(CommandStatus.Ok, world.Command(CreateAcquireCommand(1, world.Map.Epoch.Value)).Status);
-        ChangeResult boot = world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 3) })[0];
-        Assert.True(boot.Retry);
-        Assert.False(world.Osd(1).Up);
-        OsdBooted updated = World.CreateBoot(1, incarnation: 4);
-        updated.FeatureLevel = FeatureGates.Latest;
-        world.Apply(new Change { OsdBooted = updated });
-        Assert.True(world.Osd(1).Up);
     }
 
     [Fact]
@@ -221,16 +164,4 @@ public sealed class NamespaceTests
             IsForced = isForced,
         },
     });
-
-    private ChangeResult MoveToTrash(long keepMs) => _world.Command(new Command
-    {
-        NamespaceTrash = new NamespaceTrash
-        {
-            Pool = 1, Namespace = Volume, SeenEpoch = CurrentEpoch, KeepMs = (ulong)keepMs, Label = "db",
-            RestoreData = ByteString.CopyFromUtf8("note"),
-        },
-    });
-
-    private ChangeResult Restore() =>
-        _world.Command(new Command { NamespaceRestore = new NamespaceRestore { Pool = 1, Namespace = Volume } });
 }

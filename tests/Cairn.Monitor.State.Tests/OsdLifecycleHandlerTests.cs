@@ -209,6 +209,7 @@ public sealed class OsdLifecycleHandlerTests
         Assert.Equal((CommandStatus.Ok, 1), (taken.Status, taken.Osd));
         OsdBooted boot = World.CreateBoot(1, 5);
         boot.Uuid = WireGuid.Write(World.GetUuid(8));
+        boot.Generation = world.Map.GetNextCertGeneration("osd.1");
         Assert.Equal(CommandStatus.Ok, world.Apply(new Change { OsdBooted = boot })[0].Status);
     }
 

@@ -39,15 +39,11 @@ public sealed class OsdMaintenanceTests
     }
 
     [Fact]
-    public void No_flag_is_set_if_an_OSD_is_unknown_or_a_monitor_runs_an_older_release()
+    public void No_flag_is_set_if_an_OSD_is_unknown()
     {
         World world = World.WithOsds(2);
         Assert.Equal(CommandStatus.NotFound, world.Command(CreateCommand(new OsdMaintenance { Osds = { 0, 9 } })).Status);
         Assert.False(world.State.GetOsdRecord(new OsdId(0)).NoOut);
-
-        World older = World.WithOsds(2, logFeatureLevel: FeatureGates.Operations - 1);
-        Assert.Equal(CommandStatus.Refused, older.Command(CreateCommand(new OsdMaintenance { Osds = { 0 } })).Status);
-        Assert.False(older.State.GetOsdRecord(new OsdId(0)).NoOut);
     }
 
     [Fact]

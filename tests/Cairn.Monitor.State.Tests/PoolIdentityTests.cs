@@ -1,33 +1,22 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Tests;
 
 public sealed class PoolIdentityTests
 {
-    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+    private readonly World _world = World.WithOsds(3);
 
     [Fact]
     public void Pools_that_get_the_same_ID_in_two_histories_have_different_identities()
     {
-        World restored = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+        World restored = World.WithOsds(3);
         restored.Change(new Command()); // Both worlds number their commands in the same way.
         long pool = _world.CreatePool("payroll").Pool;
         Assert.Equal(pool, restored.CreatePool("scratch").Pool);
         Assert.NotNull(_world.Map.FindPool(pool, _world.Map.GetPoolIdentity(pool)));
         Assert.Null(_world.Map.FindPool(pool, restored.Map.GetPoolIdentity(pool)));
-    }
-
-    [Theory]
-    [InlineData(FeatureGates.Operations, FeatureGates.Latest)]
-    [InlineData(FeatureGates.Latest, FeatureGates.Operations)]
-    public void A_pool_gets_no_identity_while_a_daemon_runs_an_older_release(uint osdLevel, uint monitorLevel)
-    {
-        World world = World.WithOsds(3, featureLevel: osdLevel, logFeatureLevel: monitorLevel);
-        Assert.Equal(CommandStatus.Ok, world.CreatePool("p").Status);
-        Assert.Empty(world.Map.PoolIdentities);
     }
 
     [Fact]
@@ -42,18 +31,6 @@ public sealed class PoolIdentityTests
         _world.Command(new Command { PoolRemove = new PoolRemove { Name = "p", ConfirmName = "p" } });
         Assert.Empty(_world.Map.PoolIdentities);
         Assert.Empty(Follow(follower).PoolIdentities);
-    }
-
-    [Fact]
-    public void An_upgraded_OSD_receives_the_identities_that_its_previous_release_dropped()
-    {
-        World world = World.WithOsds(3, featureLevel: FeatureGates.Operations);
-        Array.ForEach([0, 1, 2], osd => world.MarkDown(osd));
-        world.Command(new Command { PoolCreate = new PoolCreate { Name = "p", Size = 3, PgNum = 8, Force = true } });
-        OsdMap before = world.Map;
-        OsdMap stored = OsdMap.Decode((before with { PoolIdentities = before.PoolIdentities.Clear() }).Encode(), before.Digest);
-        world.Apply(new Change { OsdBooted = World.CreateBoot(0, incarnation: 2, featureLevel: FeatureGates.Latest) });
-        Assert.Single(stored.Apply(OsdMapIncremental.FromDiff(before, world.Map)).PoolIdentities);
     }
 
     [Fact]

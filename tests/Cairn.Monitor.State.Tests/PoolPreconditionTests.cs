@@ -26,13 +26,4 @@ public sealed class PoolPreconditionTests
         Assert.Equal(CommandStatus.Ok, world.Command(CreateCommand(other)).Status);
         Assert.NotEqual(before, world.Map.FindPool("b"));
     }
-
-    [Fact]
-    public void The_ID_is_ignored_while_a_monitor_of_an_older_release_would_ignore_it()
-    {
-        World world = World.WithOsds(4, logFeatureLevel: FeatureGates.PoolPreconditions - 1);
-        long id = world.CreatePool("a").Pool;
-        world.Command(new() { PoolRemove = new() { Name = "a", ConfirmName = "a", Confirm = true, ExpectedId = id + 1 } });
-        Assert.Empty(world.Map.Pools);
-    }
 }

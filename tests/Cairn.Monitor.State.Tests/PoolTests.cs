@@ -19,13 +19,12 @@ public sealed class PoolTests
     }
 
     [Theory]
-    [InlineData(".", FeatureGates.VolumeCatalog, false)]
-    [InlineData("..", FeatureGates.VolumeCatalog, false)]
-    [InlineData("...", FeatureGates.VolumeCatalog, true)]
-    [InlineData("..", FeatureGates.Operations, true)]
-    public void A_pool_cannot_be_named_like_the_current_or_parent_directory(string name, uint level, bool isAccepted)
+    [InlineData(".", false)]
+    [InlineData("..", false)]
+    [InlineData("...", true)]
+    public void A_pool_cannot_be_named_like_the_current_or_parent_directory(string name, bool isAccepted)
     {
-        World created = World.WithOsds(3, logFeatureLevel: level), renamed = World.WithOsds(3, logFeatureLevel: level);
+        World created = World.WithOsds(3), renamed = World.WithOsds(3);
         renamed.CreatePool("p");
         ChangeResult[] results =
             [created.CreatePool(name), renamed.Command(new Command { PoolRename = new PoolRename { Name = "p", NewName = name } })];
@@ -119,36 +118,14 @@ public sealed class PoolTests
         Assert.Equal(unknown, result.Message.Contains("unknown option", StringComparison.Ordinal));
     }
 
-    /// <summary>
-    /// Such an entry stored any text at the time. It must do the same when a current monitor replays it, or the map would differ.
-    /// </summary>
+    /// <summary>Unknown options are stored as text, so a new option changes the effect of existing entries and needs a new level.</summary>
     [Fact]
-    public void An_entry_that_predates_an_option_keeps_its_original_effect()
-    {
-        World world = World.WithOsds(3);
-        world.CreatePool("p");
-        foreach (PoolOption option in PoolOptions.All.Where(static o => o.MinFeatureLevel > 0))
-        {
-            Command set = new() { PoolSet = new PoolSet { Pool = "p", Variable = option.Name, Value = "any text" } };
-            LogEntry older = new() { StampUnixMs = world.NowMs, Limits = World.Limits, FeatureLevel = option.MinFeatureLevel - 1 };
-            older.Changes.Add(world.Change(set));
-            Pool replayed = (world.State with { ActiveFeatureLevel = older.FeatureLevel }).Apply(older).State.Map!.FindPool("p")!;
-            Assert.Equal("any text", replayed.Options[option.Name]);
-            Assert.Equal(0u, option.GetNumericValue(replayed));
-            Assert.Equal(CommandStatus.Invalid, world.Command(set).Status);
-        }
-    }
-
-    /// <summary>
-    /// A new option must state the feature level that introduced it. With 0, existing entries would change their meaning.
-    /// </summary>
-    [Fact]
-    public void Only_the_original_options_have_no_minimum_feature_level() => Assert.Equal(
+    public void The_options_are_those_of_the_oldest_feature_level() => Assert.Equal(
         [
-            "size", "min_size", "pg_num", "pgp_num", "crush_rule", "quota_max_bytes", "quota_max_objects",
-            "nodelete", "nopgchange", "nosizechange", "noscrub", "nodeep-scrub",
+            "size", "min_size", "pg_num", "pgp_num", "pg_autoscale_mode", "crush_rule", "quota_max_bytes", "quota_max_objects",
+            "nodelete", "nopgchange", "nosizechange", "noscrub", "nodeep-scrub", "scrub_min_interval", "deep_scrub_interval",
         ],
-        PoolOptions.All.Where(static o => o.MinFeatureLevel == 0).Select(static o => o.Name));
+        PoolOptions.All.Select(static o => o.Name));
 
     [Fact]
     public void An_option_is_read_back_as_it_was_set()

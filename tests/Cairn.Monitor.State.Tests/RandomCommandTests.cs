@@ -1,6 +1,5 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Wire;
 using CsCheck;
 using Google.Protobuf;
@@ -34,7 +33,7 @@ public sealed class RandomCommandTests
         Gen.Int[0, 1_000_000].Sample(seed =>
         {
             Random random = new(seed);
-            World world = World.WithOsds(8, perHost: 2, featureLevel: FeatureGates.Latest);
+            World world = World.WithOsds(8, perHost: 2);
             world.CreatePool("p0");
             ulong incarnation = 10;
             for (int i = 0; i < 60; i++)
@@ -76,8 +75,7 @@ public sealed class RandomCommandTests
             return new Change { OsdMarkDown = new OsdMarkDown { Osd = osd, UpFrom = world.Map.GetOsd(new OsdId(osd))?.UpFrom.Value ?? 0 } };
         }
 
-        OsdBooted boot = World.CreateBoot(
-            osd, incarnation++, Names[random.Next(Names.Length)], random.Next(8) == 0 ? 0 : FeatureGates.Latest);
+        OsdBooted boot = World.CreateBoot(osd, incarnation++, Names[random.Next(Names.Length)]);
         boot.CrushWeight = Doubles[random.Next(Doubles.Length)];
         boot.DeviceClass = Names[random.Next(Names.Length)];
         return new Change { OsdBooted = boot };

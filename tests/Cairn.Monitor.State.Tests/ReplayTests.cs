@@ -4,7 +4,6 @@ using System.Text;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Balancing;
 using Cairn.Monitor.State.Tests.Volumes;
 using Cairn.Monitor.State.Volumes;
@@ -15,32 +14,47 @@ namespace Cairn.Monitor.State.Tests;
 
 /// <summary>
 /// Replays logs recorded at each feature level and compares the maps and volumes. If a code change breaks this test, the change needs a new
-/// level in <see cref="FeatureGates"/>.
+/// level in <see cref="FeatureLevel"/>.
 /// </summary>
 public sealed class ReplayTests
 {
     private static readonly string Vectors = Path.Combine(AppContext.BaseDirectory, "Vectors");
 
     // The log of the latest level may be recorded again until that level is released.
-    public static TheoryData<uint> FeatureLevels => [.. Enumerable.Range(0, (int)FeatureGates.Latest + 1).Select(static v => (uint)v)];
+    public static TheoryData<uint> FeatureLevels => [.. new[] { FeatureLevel.Oldest, FeatureLevel.Latest }.Distinct()];
 
     [Theory]
     [MemberData(nameof(FeatureLevels))]
     public void A_recorded_log_produces_the_same_epochs_as_in_the_release_that_wrote_it(uint level)
     {
-        string path = Path.Combine(Vectors, $"rules{level}.log");
+        string path = Path.Combine(Vectors, $"level{level}.log");
         if (!File.Exists(path))
         {
             Record(path, level);
             Assert.Fail($"the log for this feature level was missing; add the newly recorded {path} and its epochs file to the repository");
         }
 
+        AssertReplay(path);
+    }
+
+    /// <summary>Release 0.1 recorded this log: random commands at level 3, and then before and after the OSDs report their level.</summary>
+    [Fact]
+    public void The_log_of_a_cluster_that_was_created_while_a_monitor_was_silent_produces_the_same_epochs() =>
+        AssertReplay(Path.Combine(Vectors, "provisional.log"));
+
+    private static void AssertReplay(string path)
+    {
         using FileStream log = File.OpenRead(path);
         MonitorState state = MonitorState.Empty;
         foreach (string expected in File.ReadLines(Path.ChangeExtension(path, "epochs")))
         {
-            state = ApplyEntry(state, LogEntry.Parser.ParseDelimitedFrom(log));
-            Assert.Equal(expected, Describe(state));
+            LogEntry entry = LogEntry.Parser.ParseDelimitedFrom(log);
+            state = ApplyEntry(state, entry);
+            string actual = Describe(state);
+            if (actual != expected)
+            {
+                Assert.Fail($"expected {expected}, but got {actual} after {entry}");
+            }
         }
 
         Assert.Equal(log.Length, log.Position);
@@ -52,14 +66,21 @@ public sealed class ReplayTests
         StringBuilder epochs = new();
         for (int seed = 1; seed <= 8; seed++)
         {
-            bool isErasure = level >= FeatureGates.ErasureCoding && seed % 2 == 0;
-            World world = World.WithOsds(8, perHost: 2, featureLevel: isErasure ? level : 0, logFeatureLevel: level);
-            _ = isErasure ? world.CreateErasurePool("p0", 2, 1) : world.CreatePool("p0", pgNum: 32);
+            World world = World.WithOsds(8, perHost: 2, logFeatureLevel: level);
+            if (seed % 2 == 0)
+            {
+                world.CreateErasurePool("p0", 2, 1);
+            }
+            else
+            {
+                world.CreatePool("p0", pgNum: 32);
+            }
+
             GenerateHistory(world, new Random(seed));
             RecordStates(world);
         }
 
-        for (int seed = 1; seed <= 3 && level >= FeatureGates.VolumeCatalog; seed++)
+        for (int seed = 1; seed <= 3; seed++)
         {
             CatalogWorld catalog = new(CatalogWorld.CreateCluster(level));
             RandomVolumeCommands commands = new(catalog, new Random(seed));
@@ -71,12 +92,9 @@ public sealed class ReplayTests
             RecordStates(catalog.World);
         }
 
-        if (level >= FeatureGates.Encryption)
-        {
-            World world = World.WithOsds(4, featureLevel: level, logFeatureLevel: level);
-            GenerateEncryptionHistory(world, new Random(1));
-            RecordStates(world);
-        }
+        World encrypted = World.WithOsds(4, logFeatureLevel: level);
+        GenerateEncryptionHistory(encrypted, new Random(1));
+        RecordStates(encrypted);
 
         File.WriteAllText(Path.ChangeExtension(path, "epochs"), epochs.ToString());
 
@@ -96,14 +114,14 @@ public sealed class ReplayTests
     private static MonitorState ApplyEntry(MonitorState state, LogEntry entry) =>
         (entry.Changes[0].Genesis is null ? state : MonitorState.Empty).Apply(entry).State;
 
-    private static string Describe(MonitorState state) =>
-        string.Create(
-            CultureInfo.InvariantCulture,
-            $"{state.Epoch.Value} {Hash(state.Map!.Encode())}{string.Concat(state.Volumes.Pools.Values.Select(DescribeCatalog))}")
-        + (state.Secrets.All.Any() ? " " + Hash([.. state.Secrets.All.SelectMany(static s => s.ToByteArray())]) : "");
-
-    private static string DescribeCatalog(PoolCatalog pool) =>
-        pool.Volumes.IsEmpty ? "" : " " + Hash([.. pool.Volumes.Values.SelectMany(static v => v.ToWire().ToByteArray())]);
+    /// <summary>Hashes the map and the rest of the state. Cached results are left out, because their messages may be reworded.</summary>
+    private static string Describe(MonitorState state)
+    {
+        MonitorSnapshot rest = MonitorSnapshot.Parser.ParseFrom(MonitorStateCodec.Encode(state));
+        rest.Commands.Clear();
+        rest.Deltas.Clear();
+        return string.Create(CultureInfo.InvariantCulture, $"{state.Epoch.Value} {Hash(state.Map!.Encode())} {Hash(rest.ToByteArray())}");
+    }
 
     private static string Hash(ReadOnlySpan<byte> bytes) => Convert.ToHexStringLower(SHA256.HashData(bytes))[..16];
 

@@ -17,7 +17,7 @@ public sealed class RevocationListTests
 
     private static readonly ByteString Hash = ByteString.CopyFrom(new byte[32]);
 
-    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+    private readonly World _world = World.WithOsds(3);
 
     [Theory]
     [InlineData("osd.1", false)]
@@ -74,28 +74,8 @@ public sealed class RevocationListTests
         Assert.Equal(CommandStatus.Refused, _world.Command(Revoke("osd.1")).Status);
         uint generation = _world.Command(Revoke("osd.1", confirm: true)).Generation;
         Assert.False(_world.Osd(1).Up);
-        ResultAssert.Is(ErrorCode.CertificateRejected, Boot(1, FeatureGates.Latest, generation - 1));
-        Assert.Equal(CommandStatus.Ok, Boot(1, FeatureGates.Latest, generation).Status);
-    }
-
-    [Fact]
-    public void Revocation_is_refused_while_older_releases_run_and_they_cannot_boot_afterward()
-    {
-        World older = World.WithOsds(1, featureLevel: FeatureGates.Latest, logFeatureLevel: FeatureGates.Operations - 1);
-        Assert.Equal(CommandStatus.Invalid, older.Command(Revoke(Web)).Status);
-        _world.MarkDown(1);
-        Boot(1, FeatureGates.Operations - 1);
-        ResultAssert.Is(ErrorCode.UpgradeRequired, _world.Command(Revoke(Web)), "osd.1");
-
-        _world.MarkDown(1);
-        Assert.Equal(CommandStatus.Ok, _world.Command(Revoke(Web)).Status);
-        ResultAssert.Is(ErrorCode.UpgradeRequired, Boot(1, FeatureGates.Operations - 1));
-
-        // In the meantime, its older release has followed the maps and stored them without the fields that it does not know.
-        OsdMap before = _world.Map;
-        Boot(1, FeatureGates.Latest);
-        OsdMap stored = OsdMap.Decode((before with { Revocations = RevocationList.Empty }).Encode(), before.Digest);
-        Assert.True(stored.Apply(OsdMapIncremental.FromDiff(before, _world.Map)).Revocations.IsRevoked(Web, 0));
+        ResultAssert.Is(ErrorCode.CertificateRejected, Boot(1, generation - 1));
+        Assert.Equal(CommandStatus.Ok, Boot(1, generation).Status);
     }
 
     [Theory]
@@ -181,7 +161,7 @@ public sealed class RevocationListTests
     }
 
     [Fact]
-    public void A_single_certificate_is_revoked_without_the_others_and_older_OSDs_cannot_boot_afterward()
+    public void A_single_certificate_is_revoked_without_the_others()
     {
         uint generation = Issue(1, keepsOld: false).Generation;
         Issue(2, keepsOld: true);
@@ -191,8 +171,6 @@ public sealed class RevocationListTests
         MonitorState state = MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.State));
         Assert.Equal([true, false], state.Certificates.Of(Web).Select(c => state.Map!.Revocations.IsRevoked(Web, c.Generation, c.KeyId)));
         Assert.NotNull(new ClientPermissions(Web, generation, keyId: 1).GetRevocationMessage(state.Map!));
-        _world.MarkDown(1);
-        ResultAssert.Is(ErrorCode.UpgradeRequired, Boot(1, FeatureGates.Administration - 1));
         _world.Command(Revoke(Web));
         Assert.Empty(_world.Map.Revocations.Keys);
     }
@@ -225,11 +203,10 @@ public sealed class RevocationListTests
     }
 
     [Fact]
-    public void A_password_that_an_older_release_logged_can_be_neither_read_nor_searched_for()
+    public void A_password_in_a_logged_command_can_be_neither_read_nor_searched_for()
     {
         const string Url = "http://me:hunter2@host/?key=hunter2";
         Change change = _world.Change(new Command { ConfigSet = new() { Section = "osd", Name = "osd_trace_endpoint", Value = Url } });
-        change.Sender = new Sender { Entity = "client.admin", CommandLine = $"config set osd osd_trace_endpoint {Url}" };
         _world.Apply(change);
         Assert.Single(_world.State.Log.Find(new() { Text = "http://***@host/?***" }));
         Assert.Empty(_world.State.Log.Find(new() { Text = "hunter" }));
@@ -273,9 +250,9 @@ public sealed class RevocationListTests
         Assert.Equal(change == "nothing" ? null : ErrorCode.TokenInvalid, Redeem(Web).Code);
     }
 
-    private ChangeResult Boot(int osd, uint featureLevel, uint generation = 0)
+    private ChangeResult Boot(int osd, uint generation = 0)
     {
-        OsdBooted boot = World.CreateBoot(osd, incarnation: (ulong)_world.Log.Count, featureLevel: featureLevel);
+        OsdBooted boot = World.CreateBoot(osd, incarnation: (ulong)_world.Log.Count);
         boot.Generation = generation;
         return _world.Apply(new Change { OsdBooted = boot })[0];
     }

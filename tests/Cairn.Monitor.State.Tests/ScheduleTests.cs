@@ -15,7 +15,7 @@ public sealed class ScheduleTests
     private const long Minute = 60_000;
     private const long Hour = 60 * Minute;
 
-    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+    private readonly World _world = World.WithOsds(3);
 
     public ScheduleTests()
     {
@@ -101,18 +101,10 @@ public sealed class ScheduleTests
     }
 
     [Fact]
-    public void A_schedule_pauses_in_the_trash_and_removing_it_keeps_its_snapshots()
+    public void Removing_a_schedule_keeps_its_snapshots()
     {
         SetSchedule("a", "hourly=1");
         AdvanceTime(0);
-        _world.Command(new Command
-        {
-            NamespaceTrash = new NamespaceTrash { Pool = 1, Namespace = "a", SeenEpoch = _world.Map.Epoch.Value,
-                KeepMs = (ulong)Hour * 10 },
-        });
-        AdvanceTime(Hour);
-        Assert.Equal(1, _world.Map.GetSnapshots(1, "a").Count);
-        _world.Command(new Command { NamespaceRestore = new NamespaceRestore { Pool = 1, Namespace = "a" } });
         AdvanceTime(Hour);
         Assert.Equal([2ul], _world.Map.GetSnapshots(1, "a").All.Select(static s => s.Id));
         SetSchedule("a");

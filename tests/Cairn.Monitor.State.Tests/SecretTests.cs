@@ -16,7 +16,7 @@ public sealed class SecretTests
 {
     private static readonly ByteString RecoveryKey = ByteString.CopyFromUtf8("public key");
 
-    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+    private readonly World _world = World.WithOsds(3);
 
     public SecretTests()
     {
@@ -213,17 +213,6 @@ public sealed class SecretTests
     [Fact]
     public void Replacing_the_recovery_key_with_itself_is_an_error() =>
         ResultAssert.Is(ErrorCode.AlreadyExists, Set(new() { RecoveryKey = RecoveryKey, ReplacedKey = RecoveryKey }), "not replaced");
-
-    [Fact]
-    public void An_older_OSD_and_encryption_settings_exclude_each_other()
-    {
-        _world.MarkDown(0);
-        _world.Apply(new Change { OsdBooted = World.CreateBoot(0, 2, featureLevel: FeatureGates.Encryption - 1) });
-        Assert.False(_world.Osd(0).Up);
-
-        World old = World.WithOsds(1, featureLevel: FeatureGates.Encryption - 1);
-        ResultAssert.Is(ErrorCode.UpgradeRequired, old.Command(new() { EncryptionSet = new() { Mode = ConnectionMode.Secure } }));
-    }
 
     [Theory]
     [InlineData("10.0.0.1:1", "10.0.0.2:1", ConnectionMode.Crc, true)]

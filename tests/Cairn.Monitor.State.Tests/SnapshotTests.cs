@@ -13,7 +13,7 @@ namespace Cairn.Monitor.State.Tests;
 /// <summary>Tests namespace snapshots as they are recorded in the map.</summary>
 public sealed class SnapshotTests
 {
-    private readonly World _world = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+    private readonly World _world = World.WithOsds(3);
 
     public SnapshotTests() => _world.CreatePool("vms");
 
@@ -94,10 +94,9 @@ public sealed class SnapshotTests
     public void A_trashed_namespace_cannot_be_snapshotted_and_removal_deletes_its_snapshots()
     {
         Create("a");
-        MoveToTrash("a", keepMs: 1000);
+        _world.StartPurge(new(1, "a"));
         Assert.Equal(CommandStatus.Refused, Create("a").Status);
         Assert.False(_world.Map.GetSnapshots(1, "a").IsEmpty);
-        MoveToTrash("a", keepMs: 0);
         _world.Apply(new Change { NamespacesRemoved = new NamespacesRemoved { Pool = 1, Through = _world.Map.Epoch.Value } });
         Assert.Empty(_world.Map.Snapshots);
 
@@ -106,26 +105,6 @@ public sealed class SnapshotTests
         _world.Command(new Command { PoolRemove = new PoolRemove { Name = "vms", ConfirmName = "vms" } });
         Assert.Empty(_world.Map.Snapshots);
         Assert.Empty(_world.Map.SnapshotTrims);
-    }
-
-    [Fact]
-    public void Snapshots_are_refused_while_an_OSD_runs_an_older_release_and_such_OSDs_cannot_boot_afterward()
-    {
-        World world = World.WithOsds(2, featureLevel: FeatureGates.Latest);
-        world.CreatePool("vms", size: 2);
-        world.MarkDown(1);
-        world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 2, featureLevel: FeatureGates.NamespaceWriters) });
-        ChangeResult refused = world.Command(CreateSnapshotCommand("a"));
-        Assert.Equal(CommandStatus.Refused, refused.Status);
-        ResultAssert.Is(ErrorCode.UpgradeRequired, refused, "osd.1");
-
-        world.MarkDown(1);
-        ulong id = world.Command(CreateSnapshotCommand("a")).Snapshot;
-        world.Command(CreateRemoveCommand("a", id));
-        Assert.True(world.Apply(
-            new Change { OsdBooted = World.CreateBoot(1, incarnation: 3, featureLevel: FeatureGates.NamespaceWriters) })[0].Retry);
-        world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 4, featureLevel: FeatureGates.Latest) });
-        Assert.True(world.Osd(1).Up);
     }
 
     [Fact]
@@ -178,9 +157,4 @@ public sealed class SnapshotTests
     private ChangeResult Create(params string[] namespaces) => _world.Command(CreateSnapshotCommand(namespaces));
 
     private void Remove(string ns, ulong id) => Assert.Equal(CommandStatus.Ok, _world.Command(CreateRemoveCommand(ns, id)).Status);
-
-    private void MoveToTrash(string ns, ulong keepMs) => _world.Command(new Command
-    {
-        NamespaceTrash = new NamespaceTrash { Pool = 1, Namespace = ns, SeenEpoch = _world.Map.Epoch.Value, KeepMs = keepMs },
-    });
 }

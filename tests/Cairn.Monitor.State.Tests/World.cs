@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Namespaces;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Wire;
@@ -13,7 +14,7 @@ internal sealed class World
     private ulong _ids;
 
     /// <param name="featureLevel">The feature level at which the log is written.</param>
-    public World(uint featureLevel = FeatureGates.Latest)
+    public World(uint featureLevel = FeatureLevel.Latest)
     {
         LogFeatureLevel = featureLevel;
         Apply(new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Fsid) } });
@@ -42,9 +43,10 @@ internal sealed class World
     public List<StateEvent> Events { get; } = [];
 
     /// <summary>Creates a cluster of up OSDs, each on its own host unless specified otherwise.</summary>
-    /// <param name="featureLevel">The feature level that the OSDs announce, or 0 for none.</param>
+    /// <param name="featureLevel">The feature level that the OSDs announce.</param>
     /// <param name="logFeatureLevel">The feature level at which the log is written.</param>
-    public static World WithOsds(int count, int perHost = 1, uint featureLevel = 0, uint logFeatureLevel = FeatureGates.Latest)
+    public static World WithOsds(
+        int count, int perHost = 1, uint featureLevel = FeatureLevel.Latest, uint logFeatureLevel = FeatureLevel.Latest)
     {
         World world = new(logFeatureLevel);
         for (int i = 0; i < count; i++)
@@ -75,9 +77,7 @@ internal sealed class World
     {
         Command copy = command.Clone();
         copy.Id = copy.Id.IsEmpty ? WireGuid.Write(new Guid((int)++_ids, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)) : copy.Id;
-        Sender? sender = LogFeatureLevel < FeatureGates.ClusterLog
-            ? null
-            : new() { Entity = "client.admin", CommandLine = CommandFormatter.Format(copy, State) };
+        Sender sender = new() { Entity = "client.admin", CommandLine = CommandFormatter.Format(copy, State) };
         return new Change { Command = copy, Sender = sender };
     }
 
@@ -94,9 +94,18 @@ internal sealed class World
 
     public ChangeResult Reboot(int osd, ulong incarnation = 2) => Apply(new Change { OsdBooted = CreateBoot(osd, incarnation) })[0];
 
+    /// <summary>Marks a namespace for removal, as the catalog does with that of a volume.</summary>
+    public void StartPurge(NamespaceId id)
+    {
+        NamespaceState removed = new(id) { Removal = new NamespaceTrashInfo(NowMs, NowMs, "") };
+        State = State with { Map = Map.WithNamespace(removed, Map.Epoch) };
+        Apply(new Change { Expire = new Expire() });
+    }
+
     public OsdState Osd(int osd) => Map.GetOsd(new OsdId(osd))!;
 
-    public static OsdBooted CreateBoot(int osd, ulong incarnation = 1, string? host = null, uint featureLevel = 0) => new()
+    public static OsdBooted CreateBoot(
+        int osd, ulong incarnation = 1, string? host = null, uint featureLevel = FeatureLevel.Latest) => new()
     {
         Osd = osd,
         Uuid = WireGuid.Write(GetUuid(osd)),

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
 using Cairn.Messaging.Wire;
@@ -199,7 +200,8 @@ public sealed class CrashTests
                 HashAlgorithm = WriteAheadLog.IntegrityHashAlgorithm.Crc32,
             },
             machine);
-        BinaryLogEntry emptyEntry = new() { Term = 0, Content = new LogEntry { StampUnixMs = 1 }.ToByteArray() };
+        LogEntry noChanges = new() { StampUnixMs = 1, FeatureLevel = FeatureLevel.Latest };
+        BinaryLogEntry emptyEntry = new() { Term = 0, Content = noChanges.ToByteArray() };
         await log.AppendAsync(new LogEntryProducer<BinaryLogEntry>([.. Enumerable.Repeat(emptyEntry, entries)]), startIndex: 1);
         await log.CommitAsync(entries);
     }

@@ -1,4 +1,5 @@
 using System.Net;
+using Cairn.Maps;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Wire;
@@ -250,8 +251,11 @@ public sealed class DurableRaftLogTests : IDisposable
         Assert.Contains(typeof(RaftCluster).Assembly.GetTypes(), static t => t.GetInterfaces().Contains(
             typeof(ILogEntryConsumer<IRaftLogEntry, Result<ReplicationStatus>>)));
 
-    private static StateEntry CreateGenesisEntry() =>
-        new() { Changes = { new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } } } };
+    private static StateEntry CreateGenesisEntry() => new()
+    {
+        FeatureLevel = FeatureLevel.Latest,
+        Changes = { new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } } },
+    };
 
     private async Task AssertOnDiskAsync(long reported)
     {

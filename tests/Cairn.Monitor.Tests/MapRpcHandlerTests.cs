@@ -67,5 +67,6 @@ public sealed class MapRpcHandlerTests
         return new Change { Command = request };
     }
 
-    private void Apply(params Change[] changes) => _state = _state.Apply(new LogEntry { StampUnixMs = 1, Changes = { changes } }).State;
+    private void Apply(params Change[] changes) =>
+        _state = _state.Apply(new LogEntry { StampUnixMs = 1, FeatureLevel = FeatureLevel.Latest, Changes = { changes } }).State;
 }

@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.Raft;
@@ -68,5 +69,5 @@ public sealed class OfflineMonitorStoreTests : IDisposable
 
     private static BinaryLogEntry CreateEntry(Change change) =>
         new() { Term = 1,
-            Content = new StateEntry { FeatureLevel = State.Applying.FeatureGates.Latest, Changes = { change } }.ToByteArray() };
+            Content = new StateEntry { FeatureLevel = FeatureLevel.Latest, Changes = { change } }.ToByteArray() };
 }

@@ -1,4 +1,5 @@
 using System.Reflection;
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.Feeds;
@@ -77,7 +78,11 @@ public sealed class ProposerTests
     {
         StateFeed feed = new();
         feed.Publish(MonitorState.Empty.Apply(
-            new LogEntry { Changes = { new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } } } }).State);
+            new LogEntry
+            {
+                FeatureLevel = FeatureLevel.Latest,
+                Changes = { new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } } },
+            }).State);
         IRaftCluster cluster = DispatchProxy.Create<IRaftCluster, AlwaysCommittingCluster>();
         ((AlwaysCommittingCluster)(object)cluster).Feed = feed;
         ((AlwaysCommittingCluster)(object)cluster).Entries = _entries;
@@ -86,7 +91,7 @@ public sealed class ProposerTests
             static () => 1,
             feed,
             static () => new Limits(),
-            static () => FeatureGates.Latest,
+            static () => FeatureLevel.Latest,
             Hang.Limit,
             new ClusterClock(feed, TimeProvider.System),
             NullLogger.Instance);

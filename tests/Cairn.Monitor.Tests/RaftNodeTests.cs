@@ -2,6 +2,7 @@ using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Options;
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
@@ -47,7 +48,7 @@ public sealed class RaftNodeTests : IDisposable
             () => node.LeaderTerm,
             feed,
             static () => new Limits(),
-            static () => FeatureGates.Latest,
+            static () => FeatureLevel.Latest,
             Hang.Limit,
             new ClusterClock(feed, TimeProvider.System),
             NullLogger.Instance);
@@ -75,7 +76,8 @@ public sealed class RaftNodeTests : IDisposable
     {
         const int SnapshotAt = 5;
         MonitorPeer[] members = CreatePeers("a", "b", "c");
-        MonitorState state = MonitorState.Empty.Apply(new LogEntry { Changes = { CreateGenesis() } }).State;
+        LogEntry genesis = new() { FeatureLevel = FeatureLevel.Latest, Changes = { CreateGenesis() } };
+        MonitorState state = MonitorState.Empty.Apply(genesis).State;
         List<RaftNode> others = [];
         foreach (string name in new[] { "a", "b" })
         {

@@ -4,6 +4,7 @@ using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Options;
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
@@ -96,7 +97,7 @@ internal sealed class TestQuorum : IDisposable
 
             // The leader enables the volume catalog by itself, which would otherwise add an epoch in the middle of a test.
             Cairn.Maps.OsdMap map = await quorum.WaitForMapAsync(quorum.Names[0]);
-            while (map.VolumeFences is null && !options.Contains("mon_debug_max_feature_level", StringComparison.Ordinal))
+            while (map.VolumeFences is null)
             {
                 map = await quorum.WaitForMapAsync(quorum.Names[0], atLeast: map.Epoch.Value + 1);
             }
@@ -377,6 +378,7 @@ internal sealed class TestQuorum : IDisposable
         HeartbeatAddress = $"{Address}:{7000 + id}",
         AdminAddress = $"{Address}:{8000 + id}",
         Incarnation = incarnation,
+        FeatureLevel = FeatureLevel.Latest,
         UpdateCrush = true,
         CrushWeight = 1,
         Location = { new CrushLocation { Type = "host", Name = $"host{id}" }, new CrushLocation { Type = "root", Name = "default" } },

@@ -3,21 +3,21 @@ using Cairn.Maps.Commands;
 
 namespace Cairn.Monitor.Tests;
 
-/// <summary>Tests monitors of which some run an older release, as during an upgrade.</summary>
+/// <summary>Tests monitors of which some announce the test-only feature level, like a newer release during an upgrade.</summary>
 public sealed class UpgradeTests
 {
     private const int NoRestartExitCode = 78; // RestartPreventExitStatus in the systemd unit.
 
-    private static readonly string OldReleaseOption = $"mon_debug_max_feature_level={FeatureLevel.Unannounced}";
+    private const string NewReleaseOption = "mon_debug_test_feature_level=true";
 
     [Fact]
     public async Task An_older_monitor_never_receives_entries_it_cannot_apply_regardless_of_the_leader()
     {
         using TestQuorum quorum = TestQuorum.Create(3);
         await quorum.CreateDataDirectoriesAsync();
-        quorum.Start("a");
-        quorum.Start("b");
-        quorum.Start("c", null, OldReleaseOption);
+        quorum.Start("a", null, NewReleaseOption);
+        quorum.Start("b", null, NewReleaseOption);
+        quorum.Start("c");
         foreach (string name in quorum.Names)
         {
             await quorum.WaitUntilListeningAsync(name);
@@ -31,7 +31,7 @@ public sealed class UpgradeTests
             Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Status);
             quorum.Kill(leader);
             Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Status);
-            quorum.Start(leader, null, leader == "c" ? [OldReleaseOption] : []);
+            quorum.Start(leader, null, leader == "c" ? [] : [NewReleaseOption]);
             await quorum.WaitUntilListeningAsync(leader);
         }
 
@@ -48,7 +48,7 @@ public sealed class UpgradeTests
         await quorum.CreateDataDirectoriesAsync();
         foreach (string name in quorum.Names)
         {
-            quorum.Start(name, null, OldReleaseOption);
+            quorum.Start(name);
         }
 
         await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
@@ -56,7 +56,7 @@ public sealed class UpgradeTests
         {
             await quorum.WaitUntilListeningAsync(name);
             quorum.Kill(name);
-            quorum.Start(name);
+            quorum.Start(name, null, NewReleaseOption);
         }
 
         await Task.WhenAll(quorum.Names.Select(name => quorum.GetProcess(name).WaitForLogAsync("is now active")))
@@ -72,14 +72,14 @@ public sealed class UpgradeTests
 
     private static async Task AssertExitsAsTooOldAsync(TestQuorum quorum)
     {
-        quorum.Start("c", null, OldReleaseOption);
+        quorum.Start("c");
         MonitorProcess old = quorum.GetProcess("c");
         int code = await old.WaitForExitAsync(Hang.Limit);
 
         Assert.True(code == NoRestartExitCode, $"{code}: {old.Errors}");
         IEnumerable<string> own = old.Errors.Split('\n').Where(static line => !line.Contains(" DotNext.", StringComparison.Ordinal));
         string reason = Assert.Single(own, static line => line.Contains(ErrorCode.UpgradeRequired.GetName(), StringComparison.Ordinal));
-        ErrorAssert.Mentions(reason, $"{FeatureLevel.Unannounced}");
+        ErrorAssert.Mentions(reason, $"{FeatureLevel.TestOnly}");
         Assert.DoesNotContain(own, static line => line.Contains("Exception", StringComparison.Ordinal));
     }
 }

@@ -10,7 +10,6 @@ using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.Wire;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Tests;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Objects.Operations;
@@ -33,7 +32,7 @@ internal sealed class VolumeTestContext : IAsyncDisposable
     public static readonly TimeSpan Limit = Hang.Limit;
 
     private readonly Lock _lock = new();
-    private readonly World _monitors = World.WithOsds(3, featureLevel: FeatureGates.Latest);
+    private readonly World _monitors = World.WithOsds(3);
     private readonly VolumeService _service = new();
     private readonly List<IMapSink> _subscribers = [];
     private readonly List<CairnClient> _clients = [];

@@ -34,16 +34,10 @@ public sealed class OsdOptionsTests
     [Theory]
     [InlineData("osd_max_object_size")]
     [InlineData("osd_max_write_size")]
-    public void A_limit_that_would_break_volumes_cannot_be_set_and_is_raised_if_it_already_was(string name)
+    public void A_limit_that_would_break_volumes_cannot_be_set(string name)
     {
         Assert.Throws<FormatException>(() => OptionValueParser.Validate(KnownOptions.Find(name)!, "31MiB"));
-        Assert.Throws<ConfigException>(() => CreateOptions((name, "100")));
-
-        CairnConfig local = KnownOptions.LoadConfig(null, "osd.0", [new(name, "4096")]);
-        CairnConfig central = new EffectiveConfig(local).WithStartupOptions([new(name, "1MiB")]).Config;
-        Assert.Equal((32 << 20, 32 << 20), (local.GetBytes(name), central.GetBytes(name)));
-        Assert.Equal([$"{name} = 1MiB (monitors) is below the minimum; using 32MiB"], central.DescribeRaisedValues());
-        Assert.Empty(local.WithCentralOptions([new(name, "32M")]).DescribeRaisedValues());
+        Assert.Throws<ConfigException>(() => CreateOptions((name, "31MiB")));
     }
 
     private static OsdOptions CreateOptions(params (string Name, string Value)[] set) => OsdOptions.From(

@@ -19,7 +19,6 @@ public sealed partial record Scenario
         Scenario basis = CreateVolumeScenario(random, limits with { Volumes = true, Seconds = limits.Seconds ?? 25 })!;
         return basis with
         {
-            Cluster = basis.Cluster with { HasObjectLeases = true },
             Workload = new LeaseWorkload((int)random.NextInRange(2, 4), random.NextInRange(2_000_000, 12_000_000)),
             Faults =
             [

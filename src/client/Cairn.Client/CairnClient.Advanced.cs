@@ -14,9 +14,6 @@ public sealed partial class CairnClient
     /// <summary>The epoch of the client's latest map, or 0 until it is connected.</summary>
     public long Epoch => LatestMap?.Epoch.Value ?? 0;
 
-    /// <summary>Whether the monitors own the volume catalog, which they do once all daemons have feature level 9.</summary>
-    public bool HasVolumeCatalog => LatestMap?.VolumeFences is not null;
-
     /// <summary>Opens a pool by its ID, according to the client's latest map.</summary>
     /// <param name="id">See <see cref="PoolContext.PoolId"/>.</param>
     /// <returns>The context for the pool's default namespace.</returns>

@@ -17,7 +17,7 @@ public sealed partial class CairnClient
     /// needed for volumes that a single process writes.
     /// </remarks>
     /// <exception cref="CommandRefusedException">
-    /// The monitors rejected the command, for example because a daemon runs an older release.
+    /// The monitors rejected the command.
     /// </exception>
     public Task<SnapshotInfo> CreateSnapshotAsync(IEnumerable<PoolContext> namespaces, CancellationToken cancellationToken = default)
     {

@@ -178,16 +178,7 @@ public sealed partial class PoolContext : IPoolContext
         }
 
         ObjectId target = new(PoolId, Namespace, name, _snapshot);
-        return _objecter.Map is { HasObjectLeases: false } && steps.Any(static s => s.IsExtended)
-            ? SubmitWhenEnabledAsync(target, steps, cancellationToken)
-            : _objecter.SubmitAsync(_pool, target, steps, _describe, cancellationToken, StartEpoch);
-    }
-
-    private async ValueTask<OpResponse> SubmitWhenEnabledAsync(
-        ObjectId target, IReadOnlyList<ObjectOp> steps, CancellationToken cancellationToken)
-    {
-        await Leases.LeaseClient.WaitUntilEnabledAsync(_objecter, DescribeObject(target.Name), cancellationToken).NoContext();
-        return await _objecter.SubmitAsync(_pool, target, steps, _describe, cancellationToken, StartEpoch).NoContext();
+        return _objecter.SubmitAsync(_pool, target, steps, _describe, cancellationToken, StartEpoch);
     }
 
     private string DescribeObject(string name) =>

@@ -11,8 +11,8 @@ public sealed partial record OsdMap
     private CachedDigest? _digest;
 
     /// <summary>
-    /// The digest of the previous map, from which this one descends. It is 0 in the first map and in maps from monitors that predate this
-    /// field.
+    /// The digest of the previous map, from which this one descends. It is 0 in the first map, and in those that release 0.1 created
+    /// before all monitors of a new cluster had started.
     /// </summary>
     public ulong Parent { get; init; }
 
@@ -35,7 +35,7 @@ public sealed partial record OsdMap
     /// <summary>Whether a pool was removed. A pool that is merely absent may be unknown to this map, so its data must be kept.</summary>
     public bool IsPoolRemoved(long pool) => Parent != 0
         ? RemovedPools.Contains(pool)
-        : pool <= MaxPoolId && !Pools.ContainsKey(pool); // Older monitors also assigned IDs in ascending order.
+        : pool <= MaxPoolId && !Pools.ContainsKey(pool); // IDs are assigned in ascending order.
 
     /// <summary>Returns this map as the successor of another, with that map's digest as its parent.</summary>
     public OsdMap AsSuccessorOf(OsdMap previous)

@@ -28,7 +28,6 @@ public sealed partial record OsdMap
     /// <summary>
     /// The random identity of each pool that has one. Unlike an ID, it is not assigned again by monitors that were restored from a backup.
     /// </summary>
-    /// <remarks>It is not part of <see cref="Pool"/>, because older releases verify a CRC over their own encoding of the pools.</remarks>
     public ImmutableSortedDictionary<long, ulong> PoolIdentities { get; init; } = ImmutableSortedDictionary<long, ulong>.Empty;
 
     /// <summary>The highest pool ID ever assigned. IDs are never reused within one map history.</summary>
@@ -71,8 +70,8 @@ public sealed partial record OsdMap
 
     public double BackfillfullRatio { get; init; } = 0.90;
 
-    /// <summary>Whether all OSDs support <see cref="FeatureLevel.ObjectLeases"/>.</summary>
-    public bool HasObjectLeases => Revocations.RequiredOsdLevel >= FeatureLevel.ObjectLeases;
+    /// <summary>The feature level that clients can rely on in every OSD. An OSD with a lower one cannot boot.</summary>
+    public uint RequiredOsdLevel => Math.Max(Revocations.RequiredOsdLevel, FeatureLevel.Oldest);
 
     public OsdState? GetOsd(OsdId id) => id.Value >= 0 && id.Value < Osds.Length ? Osds[id.Value] : null;
 

@@ -28,7 +28,7 @@ public sealed class OsdMapIncremental
     /// <summary>The CRC-32C of the resulting map: <see cref="OsdMap.ComputeCrc"/>.</summary>
     public uint FullCrc => Wire.FullCrc;
 
-    /// <summary>The digest of the map that it applies to, or 0 if it comes from monitors that predate this field.</summary>
+    /// <summary>The digest of the map that it applies to, or 0 if the resulting map has no parent digest.</summary>
     public ulong Parent => Wire.Parent;
 
     /// <summary>The digest of the resulting map, or 0 if <see cref="Parent"/> is 0.</summary>

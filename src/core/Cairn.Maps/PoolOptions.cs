@@ -13,23 +13,16 @@ public static class PoolOptions
 
     /// <summary>How often the replicas of a PG compare their object metadata.</summary>
     public static readonly PoolOption ScrubInterval =
-        new("scrub_min_interval", PoolOptionUnit.Seconds, "Interval between scrubs of a PG (0 uses osd_scrub_min_interval).")
-        {
-            MinFeatureLevel = FeatureLevel.ScrubIntervals,
-        };
+        new("scrub_min_interval", PoolOptionUnit.Seconds, "Interval between scrubs of a PG (0 uses osd_scrub_min_interval).");
 
     /// <summary>How often the replicas of a PG compare all data.</summary>
     public static readonly PoolOption DeepScrubInterval =
-        new("deep_scrub_interval", PoolOptionUnit.Seconds, "Interval between deep scrubs of a PG (0 uses osd_deep_scrub_interval).")
-        {
-            MinFeatureLevel = FeatureLevel.ScrubIntervals,
-        };
+        new("deep_scrub_interval", PoolOptionUnit.Seconds, "Interval between deep scrubs of a PG (0 uses osd_deep_scrub_interval).");
 
     /// <summary>Whether the leader increases the pool's PG count as the pool grows: "on" or "off".</summary>
     public static readonly PoolOption AutoscaleMode =
         new(AutoscaleName, PoolOptionUnit.Name, "Increase pg_num automatically as the pool grows: on or off.")
         {
-            MinFeatureLevel = FeatureLevel.Operations,
             Getter = static (p, _) => IsAutoscaled(p) ? "on" : "off",
         };
 
@@ -70,21 +63,14 @@ public static class PoolOptions
         DeepScrubInterval,
     ];
 
-    /// <param name="featureLevel">
-    /// The feature level of the log entry that names the option. An entry that predates the option must keep its original meaning.
-    /// </param>
     /// <returns>The option, or null if it does not exist.</returns>
-    public static PoolOption? Find(string name, uint featureLevel = uint.MaxValue) =>
-        All.FirstOrDefault(o => o.Name == name && o.MinFeatureLevel <= featureLevel);
+    public static PoolOption? Find(string name) => All.FirstOrDefault(o => o.Name == name);
 
     /// <summary>Returns all settings of a pool by name, including unknown ones that are stored for other software.</summary>
     public static IEnumerable<KeyValuePair<string, string>> GetAll(Pool pool, OsdMap map) =>
         All.Select(o => KeyValuePair.Create(o.Name, o.GetValue(pool, map))).Concat(pool.Options.Where(static o => Find(o.Key) is null));
 
-    /// <summary>
-    /// Whether the autoscaler is allowed to change the pool. It leaves pools that predate it alone, because an administrator may have
-    /// chosen their PG count.
-    /// </summary>
+    /// <summary>Whether the autoscaler is allowed to change the pool.</summary>
     public static bool IsAutoscaled(Pool pool) => pool.Options.GetValueOrDefault(AutoscaleName) == "on";
 
     /// <summary>Returns the pool with the autoscaler enabled or disabled.</summary>
@@ -115,11 +101,6 @@ public enum PoolOptionUnit
 /// <param name="Help">A one-sentence description for help output.</param>
 public sealed record PoolOption(string Name, PoolOptionUnit Unit, string Help)
 {
-    /// <summary>
-    /// The first feature level (<see cref="FeatureLevel"/>) at which the name refers to this option. Required for every new option.
-    /// </summary>
-    public uint MinFeatureLevel { get; init; }
-
     /// <summary>Reads the value, if the pool has a field for it.</summary>
     public Func<Pool, OsdMap, string>? Getter { get; init; }
 

@@ -28,6 +28,6 @@ public static class CentralOptionResolver
     public static ulong ComputeDigest(ImmutableSortedDictionary<ConfigKey, string> options, string entity)
     {
         string text = string.Join('\n', GetOptionsForEntity(options, entity).Select(static o => $"{o.Key.Section}/{o.Key.Name}={o.Value}"));
-        return Math.Max(XxHash3.HashToUInt64(Encoding.UTF8.GetBytes(text)), 1); // Older releases send 0.
+        return Math.Max(XxHash3.HashToUInt64(Encoding.UTF8.GetBytes(text)), 1); // 0 stands for an unknown digest.
     }
 }

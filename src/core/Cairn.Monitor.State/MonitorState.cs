@@ -66,10 +66,7 @@ public sealed record MonitorState
     /// </summary>
     public long ClockMs { get; init; }
 
-    /// <summary>
-    /// The highest feature level (see <see cref="Applying.FeatureGates"/>) at which an entry was applied, or 0 for a snapshot from a
-    /// release that did not record it.
-    /// </summary>
+    /// <summary>The highest <see cref="FeatureLevel"/> at which an entry was applied.</summary>
     public uint ActiveFeatureLevel { get; init; }
 
     /// <summary>A cache that speeds up the next epoch. It is not included in snapshots.</summary>
@@ -80,12 +77,10 @@ public sealed record MonitorState
     /// <summary>Applies a log entry, which creates at most one new epoch.</summary>
     public AppliedEntry Apply(LogEntry entry) => EntryApplier.Apply(this, entry);
 
-    /// <summary>
-    /// The highest feature level (see <see cref="Applying.FeatureGates"/>) that all OSDs, including down ones, have announced support for.
-    /// </summary>
+    /// <summary>The highest <see cref="FeatureLevel"/> that all OSDs, including down ones, support.</summary>
     public uint MinOsdFeatureLevel => Map is null ? 0 : Enumerable.Range(0, Map.Osds.Length)
         .Where(i => Map.Osds[i] is { Destroyed: false })
-        .Select(i => Math.Max(GetOsdRecord(new OsdId(i)).FeatureLevel, FeatureLevel.Unannounced))
+        .Select(i => Math.Max(GetOsdRecord(new OsdId(i)).FeatureLevel, FeatureLevel.Oldest))
         .DefaultIfEmpty(ActiveFeatureLevel)
         .Min();
 

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Codecs;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Conversion;
 using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Records;
@@ -61,21 +62,30 @@ public static class MonitorStateCodec
 
     /// <exception cref="InvalidProtocolBufferException">The bytes are not a valid snapshot.</exception>
     /// <exception cref="MapFormatException">The snapshot contains an invalid map.</exception>
-    /// <exception cref="UnsupportedFeatureLevelException">The snapshot was written by a newer release.</exception>
+    /// <exception cref="UnsupportedFeatureLevelException">The snapshot is from a newer release, or is older than 0.1.</exception>
     public static MonitorState Decode(ReadOnlySpan<byte> bytes)
     {
         MonitorSnapshot snapshot = MonitorSnapshot.Parser.ParseFrom(bytes);
-        UnsupportedFeatureLevelException.ThrowIfNewer(snapshot.FeatureLevel, FeatureGates.Latest);
+        if (snapshot.FeatureLevel > FeatureLevel.Latest)
+        {
+            // This is checked first, because the maps of a newer release may be undecodable.
+            UnsupportedFeatureLevelException.ThrowIfUnknown(snapshot.FeatureLevel);
+        }
+
         MonitorState state = MonitorState.Empty with
         {
             StampUnixMs = snapshot.StampUnixMs,
-            ClockMs = snapshot.ClockMs == 0 ? snapshot.StampUnixMs : snapshot.ClockMs,
+            ClockMs = snapshot.ClockMs,
             ActiveFeatureLevel = snapshot.FeatureLevel,
         };
         if (!snapshot.OldestFull.IsEmpty)
         {
             (MapHistory history, OsdMap newest) = MapHistory.Restore(snapshot.OldestFull.Memory, snapshot.Deltas.Select(d => d.Memory));
             state = state with { History = history, Map = newest };
+            if (!RecoveredSnapshot.Matches(state) && !ProvisionalLevel.Matches(state.ActiveFeatureLevel, state.ClockMs))
+            {
+                UnsupportedFeatureLevelException.ThrowIfUnknown(state.ActiveFeatureLevel);
+            }
         }
 
         return state with

@@ -101,7 +101,7 @@ public sealed class CrashReporter : IDisposable
             catch (Exception)
             {
                 stop.ThrowIfCancellationRequested();
-                // There is currently no quorum, or a monitor runs an older release.
+                // There is currently no quorum.
                 await Task.Delay(RetryInterval, _time, stop);
             }
         }

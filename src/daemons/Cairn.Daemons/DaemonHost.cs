@@ -37,7 +37,6 @@ public static class DaemonHost
         builder.Services.AddSingleton(limiter);
         AddLogging(builder.Logging, identity.Time);
         builder.Services.AddRouting();
-        builder.Services.AddSingleton<IStartupFilter, ActAsPathFilter>();
         builder.Services.AddSingleton(guard);
         builder.Services.AddGrpc(grpc =>
         {
@@ -128,24 +127,5 @@ public static class DaemonHost
 
         public override int GetBytes(char[] chars, int charIndex, int charCount, byte[] bytes, int byteIndex) =>
             throw new NotSupportedException();
-    }
-
-    /// <summary>Serves each method under <see cref="ActAs.PathPrefix"/> too. It runs before routing.</summary>
-    private sealed class ActAsPathFilter : IStartupFilter
-    {
-        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) => app =>
-        {
-            app.Use(static (call, serve) =>
-            {
-                if (call.Request.Path.StartsWithSegments(ActAs.PathPrefix, out PathString method)
-                    && call.Request.Headers.ContainsKey(ActAs.Header))
-                {
-                    call.Request.Path = method;
-                }
-
-                return serve(call);
-            });
-            next(app);
-        };
     }
 }

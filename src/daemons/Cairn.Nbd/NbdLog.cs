@@ -56,9 +56,6 @@ internal static partial class NbdLog
     [LoggerMessage(5017, LogLevel.Warning, "{Client} has reached its connection limit; new connections wait until one closes")]
     public static partial void ConnectionDelayed(this ILogger logger, string client);
 
-    [LoggerMessage(5018, LogLevel.Warning, "{Warning}")]
-    public static partial void RunningAsAdministrator(this ILogger logger, string warning);
-
     [LoggerMessage(5019, LogLevel.Warning,
         "cannot save the list of connected NBD clients: {Reason}; after a restart, they cannot reconnect to a renamed volume")]
     public static partial void CannotRecordClients(this ILogger logger, string reason);

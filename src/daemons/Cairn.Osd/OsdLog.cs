@@ -92,9 +92,6 @@ internal static partial class OsdLog
     [LoggerMessage(3071, LogLevel.Warning, "ignoring central configuration option {Name}: this release does not support it")]
     public static partial void OptionUnknown(this ILogger logger, string name);
 
-    [LoggerMessage(3072, LogLevel.Warning, "option {Description}")]
-    public static partial void OptionRaised(this ILogger logger, string description);
-
     public static void PgEvent(this ILogger logger, PgEvent entry)
     {
         LogLevel level = entry.Level switch

@@ -106,12 +106,6 @@ public sealed class CairnConfig
         return new CairnConfig(_catalog, Path, Entity, InitialMembers, sources.Values, sources.Origins) { Osds = Osds };
     }
 
-    /// <summary>Describes each value that is below its option's minimum, and is therefore replaced by it.</summary>
-    public IEnumerable<string> DescribeRaisedValues() => _values
-        .Where(v => _catalog.Find(v.Key) is { } option && option.RaiseToMin(v.Value) != v.Value)
-        .Select(v => $"{v.Key} = {v.Value} ({GetOrigin(v.Key)}) is below the minimum; using {GetText(v.Key)}")
-        .Order(StringComparer.Ordinal);
-
     /// <summary>Whether the option is set, rather than left at its default.</summary>
     public bool IsSet(string name) => _values.ContainsKey(name);
 
@@ -125,7 +119,7 @@ public sealed class CairnConfig
     public string GetText(string name)
     {
         ConfigOption option = _catalog.Find(name) ?? throw new ArgumentException($"unknown option '{name}'", nameof(name));
-        return _values.TryGetValue(option.Name, out string? value) ? option.RaiseToMin(value)
+        return _values.TryGetValue(option.Name, out string? value) ? value
             : option.Default is { } text ? ConfigSources.ExpandMetavariables(text, Path, Entity)
             : throw new ConfigException(
                 ErrorCode.OptionMissing, $"option '{option.Name}' is not set for {Entity}{(Path is null ? "" : $" in {Path}")}");

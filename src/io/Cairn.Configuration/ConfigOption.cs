@@ -12,12 +12,6 @@ public sealed record ConfigOption(string Name, OptionKind Kind, string? Default,
     /// <summary>The minimum value, in seconds for durations and in bytes for sizes.</summary>
     public double Min { get; init; } = double.NegativeInfinity;
 
-    /// <summary>
-    /// For a size, the lower minimum of an earlier release. An existing value between the two is raised to <see cref="Min"/> when it is
-    /// loaded, so that daemons still start after an upgrade.
-    /// </summary>
-    public double? FormerMin { get; init; }
-
     public double Max { get; init; } = double.PositiveInfinity;
 
     public IReadOnlyList<string> Choices { get; init; } = [];
@@ -35,11 +29,4 @@ public sealed record ConfigOption(string Name, OptionKind Kind, string? Default,
 
     /// <summary>Whether the option is allowed only in the section of a single daemon, such as <c>[mon.a]</c>.</summary>
     public bool PerDaemon { get; init; }
-
-    /// <summary>Returns the minimum instead of a value that only an earlier release accepted, and any other value unchanged.</summary>
-    /// <exception cref="FormatException">The option has a <see cref="FormerMin"/>, and the value is not a size.</exception>
-    internal string RaiseToMin(string value) =>
-        FormerMin is { } former && OptionValueParser.ParseBytes(value) is var bytes && bytes >= former && bytes < Min
-            ? OptionValueParser.FormatLimit(Kind, Min)
-            : value;
 }

@@ -142,7 +142,7 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         try
         {
             string expanded = ExpandMetavariables(value, path, entity);
-            OptionValueParser.Validate(option, option.RaiseToMin(expanded));
+            OptionValueParser.Validate(option, expanded);
             return option;
         }
         catch (FormatException e)

@@ -18,13 +18,7 @@ public sealed partial class OptionCatalog(IEnumerable<ConfigOption> options, par
     public ConfigOption? Find(string name) => _byName.GetValueOrDefault(NormalizeName(name));
 
     /// <summary>Normalizes an option name. As in Ceph, spaces, dashes and underscores are equivalent.</summary>
-    public static string NormalizeName(string name) => name.Trim().Replace(' ', '_').Replace('-', '_') switch
-    {
-        // Renamed options are still accepted under their former names.
-        "mon_debug_rules_max" => "mon_debug_max_feature_level",
-        "mon_osd_markdown_hold" => "mon_osd_markdown_backoff",
-        var normalized => normalized,
-    };
+    public static string NormalizeName(string name) => name.Trim().Replace(' ', '_').Replace('-', '_');
 
     /// <summary>Returns " (did you mean 'NAME'?)" for the nearest option, or an empty string if none is close.</summary>
     public string FormatSuggestion(string name, int maxEdits = 2) =>

@@ -60,10 +60,6 @@ public static class QuorumProbe
                 .MonStatAsync(new MonStatRequest(), deadline: deadline, cancellationToken: cancellationToken).ConfigureAwait(false);
             return result with { KnownMonitors = [.. stat.Monitors.Where(static m => !m.Joining).Select(static m => (m.Address, m.Name))] };
         }
-        catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented && !result.IsReachable)
-        {
-            return result with { IsReachable = true, IsProbeUnsupported = true };
-        }
         catch (RpcException e)
         {
             return result with { Problem = e.StatusCode == StatusCode.DeadlineExceeded ? "" : RpcFailureClassifier.GetReason(e) };
@@ -81,9 +77,6 @@ public sealed record MonitorProbeResult(string Address)
     public bool IsReachable { get; init; }
 
     public bool HasLeader { get; init; }
-
-    /// <summary>Whether the monitor runs an older release that does not support the probe. It may still be in a quorum.</summary>
-    public bool IsProbeUnsupported { get; init; }
 
     /// <summary>The reason why the monitor is unreachable, or an empty string if the probe timed out.</summary>
     public string Problem { get; init; } = "";
@@ -112,7 +105,7 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
         MonitorProbeResult[] reachable = [.. Monitors.Where(static m => m.IsReachable)];
         MonitorProbeResult[] unreachable = [.. Monitors.Where(static m => !m.IsReachable)];
         int missing = (Monitors.Count / 2) + 1 - reachable.Length;
-        if (reachable.Any(m => m.HasLeader || (m.IsProbeUnsupported && missing <= 0)))
+        if (reachable.Any(static m => m.HasLeader))
         {
             return null;
         }

@@ -20,7 +20,7 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0, u
     /// <summary>The longest validity period of an ephemeral certificate.</summary>
     public static readonly TimeSpan EphemeralValidity = TimeSpan.FromDays(2);
 
-    /// <summary>The X.520 generationQualifier attribute. Older releases read only the common name and ignore it.</summary>
+    /// <summary>The X.520 generationQualifier attribute.</summary>
     private const string GenerationOid = "2.5.4.44";
     private const string CommonNameOid = "2.5.4.3";
 

@@ -38,7 +38,7 @@ public sealed partial class VocabularyTests
     private static readonly string[] FixedNames =
     [
         "ProcessorCount", "GetFolderPath", "SpecialFolder", "ceph tell",
-        "LeaveLastWords", "crash.told", "CLIENTS_KEPT_OUT", "owns_folder", "NoSpaceException",
+        "LeaveLastWords", "crash.told", "owns_folder", "NoSpaceException",
         "TotalProcessorTime", "AddProcessor", "BatchActivityExportProcessor", "RestoreAdditionalProjectFallbackFolders",
         "tell _ ", "\"tell osd.", "`tell mon.", "`tell osd.", "[\"tell\"", "JsonPropertyName(\"folder\")",
     ];

@@ -138,7 +138,7 @@ internal sealed class BenchLeader
 
     private bool Commit()
     {
-        LogEntry entry = new() { StampUnixMs = NowMs, ClockMs = NowMs, FeatureLevel = FeatureGates.Latest,
+        LogEntry entry = new() { StampUnixMs = NowMs, ClockMs = NowMs, FeatureLevel = FeatureLevel.Latest,
             Limits = new Limits { PgsPerOsdMax = 250 } };
         while (entry.Changes.Count < ChangesPerEntryMax && _waiting.TryDequeue(out Change? change))
         {

@@ -3,7 +3,6 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
@@ -72,7 +71,7 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
             Incarnation = _steps + 1,
             CrushWeight = 4,
             DeviceClass = osd % PerHost < 2 ? "ssd" : "hdd",
-            FeatureLevel = FeatureGates.Latest,
+            FeatureLevel = FeatureLevel.Latest,
         };
         boot.Location.Add(new CrushLocation { Type = "host", Name = $"host{osd / PerHost}" });
         boot.Location.Add(new CrushLocation { Type = "rack", Name = $"rack{osd / PerRack}" });
@@ -158,7 +157,7 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
         SustainedCommitLatencyUs = 5000 + (ulong)(osd % 100),
         SustainedReadLatencyUs = 3000 + (ulong)(osd % 100),
         HeartbeatPeers = { GetPeers(osd) },
-        FeatureLevel = FeatureGates.Latest,
+        FeatureLevel = FeatureLevel.Latest,
         Version = "0.1.0",
         Host = $"host{osd / PerHost}",
         Disk = $"/dev/sd{(char)('a' + (osd % PerHost))}",

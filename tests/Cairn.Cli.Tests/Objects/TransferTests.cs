@@ -211,7 +211,12 @@ public sealed class TransferTests : IAsyncDisposable
         {
             osd.ChooseAction = op =>
             {
-                _ = op.IsWrite && written.TrySetResult();
+                // The first write is the intent record. The command waits for input only after it has sent a stripe unit.
+                if (op.Steps[0] is Cairn.Objects.Operations.WriteFullOp)
+                {
+                    written.TrySetResult();
+                }
+
                 return FakeOsdAction.Reply;
             };
         }

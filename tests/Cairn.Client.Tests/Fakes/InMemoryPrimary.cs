@@ -17,9 +17,14 @@ internal sealed class InMemoryPrimary
     /// <summary>Short pages make clients follow the cursor.</summary>
     private static readonly OpLimits Limits = new() { MaxListEntries = 7 };
 
+    private static readonly (string Entity, ulong Client) Caller = ("client.admin", 1);
+
     private readonly Lock _lock = new();
     private readonly ModelStore _store = new();
     private readonly Dictionary<RequestId, OsdOpReply> _applied = [];
+
+    // The clock stands still, so no lock expires.
+    private readonly LeaseTable _leases = new(static () => default, new Pg.LeaseBudget());
     private ulong _version;
 
     /// <summary>The number of pauses that will expire before their client resumes them, once a snapshot has been created.</summary>
@@ -65,17 +70,17 @@ internal sealed class InMemoryPrimary
             id = ObjectCloneQuery.FindAtSnapshot(_store, collection, id.HeadId, id.Snapshot)?.Id ?? id;
         }
 
-        OpExecutor executor = new(_store, collection, static () => Limits);
+        OpExecutor executor = new(_store, collection, static () => Limits, _leases);
         StoreTransaction changes = new StoreTransaction().Add(new CreateCollection());
         Eversion version = new(map.Epoch, ++_version);
         ulong newest = steps.Any(static s => s.IsWrite) ? snapshots.Newest : 0;
-        OpOutcome outcome = executor.Execute(id, steps, version, nowUnixMs: 1000, changes, null, newest);
+        OpOutcome outcome = executor.Execute(id, steps, version, nowUnixMs: 1000, changes, null, newest, Caller);
         if (outcome.NeedsData)
         {
             ObjectId source = outcome.RequiredObject ?? id;
             FetchedData data = new(
                 outcome.Before, [.. outcome.RequiredExtents.Select(e => _store.Read(collection, source, e.Offset, e.Length)!.Value)]);
-            outcome = executor.Execute(id, steps, version, nowUnixMs: 1000, changes, data, newest);
+            outcome = executor.Execute(id, steps, version, nowUnixMs: 1000, changes, data, newest, Caller);
         }
 
         _store.Flush(_store.Submit(collection, changes));

@@ -14,7 +14,6 @@ internal sealed record PoolSession(TestCluster Cluster, CairnClient Client, Pool
     {
         await cluster.CairnAsync(["pool", "create", name, "--pg-num", "4", .. options]);
         (CairnClient client, CairnClient other) = (await cluster.ConnectAsync(), await cluster.ConnectAsync());
-        await Hang.UntilAsync(() => Task.FromResult(client.Map.HasObjectLeases && other.Map.HasObjectLeases));
         return new(cluster, client, await client.OpenPoolAsync(name), other, await other.OpenPoolAsync(name));
     }
 

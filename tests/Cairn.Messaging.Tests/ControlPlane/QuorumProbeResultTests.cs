@@ -9,14 +9,6 @@ public sealed class QuorumProbeResultTests
     private static readonly MonitorProbeResult C = new("10.0.0.3:3300") { Name = "c" };
 
     [Fact]
-    public void Monitors_too_old_to_be_probed_are_assumed_to_have_a_quorum_if_enough_are_running()
-    {
-        MonitorProbeResult old = A with { IsProbeUnsupported = true };
-        Assert.Null(new QuorumProbeResult([old, old, B]).GetNoQuorumReason());
-        Assert.NotNull(new QuorumProbeResult([old, B, B]).GetNoQuorumReason());
-    }
-
-    [Fact]
     public void Without_a_quorum_the_unreachable_monitors_are_listed_with_their_addresses()
     {
         Assert.Equal(

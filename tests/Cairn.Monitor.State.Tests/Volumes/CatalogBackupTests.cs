@@ -106,7 +106,7 @@ public sealed class CatalogBackupTests
     }
 
     [Fact]
-    public void A_pool_that_is_loading_after_a_rebuild_is_not_treated_as_a_pool_of_an_older_release()
+    public void A_pool_that_is_loading_after_a_rebuild_allows_no_changes_to_its_volumes()
     {
         Ok(_world.Create("v"));
         Ok(_world.Schedule("v", "10s=1"));
@@ -116,8 +116,8 @@ public sealed class CatalogBackupTests
         Assert.Empty(SnapshotScheduleEvaluator.FindDueSchedules(_world.World.Map, _world.Catalog, _world.World.NowMs + 86_400_000));
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Acquire(key, Caller.Admin, opened));
         ResultAssert.Is(
-            ErrorCode.UpgradeRequired,
-            _world.World.Command(new() { NamespaceTrash = new() { Pool = Vms, Namespace = key.Namespace.Name } }));
+            ErrorCode.Refused,
+            _world.World.Command(new() { SnapshotRemove = new() { Namespace = new() { Pool = Vms, Namespace = key.Namespace.Name } } }));
     }
 
     [Fact]

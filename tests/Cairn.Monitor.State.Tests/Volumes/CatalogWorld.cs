@@ -32,7 +32,7 @@ internal sealed class CatalogWorld(World world)
     private ulong _handles;
 
     public CatalogWorld()
-        : this(CreateCluster(FeatureGates.Latest))
+        : this(CreateCluster(FeatureLevel.Latest))
     {
     }
 
@@ -47,7 +47,7 @@ internal sealed class CatalogWorld(World world)
 
     public static World CreateCluster(uint logFeatureLevel)
     {
-        World world = World.WithOsds(3, featureLevel: FeatureGates.Latest, logFeatureLevel: logFeatureLevel);
+        World world = World.WithOsds(3, logFeatureLevel: logFeatureLevel);
         world.CreatePool("vms");
         world.CreatePool("gold");
         return world;
@@ -117,7 +117,7 @@ internal sealed class CatalogWorld(World world)
     public ChangeResult Begin(string path, VolumeJobKind kind, string snapshot = "", Caller? by = null, bool force = false) =>
         Run(path, new() { BeginJob = new VolumeBeginJob { Kind = kind, Size = Size / 2 }, Snapshot = snapshot, Force = force }, by);
 
-    /// <param name="openedVersion">The version of the caller's handle, or null for a client of an older release.</param>
+    /// <param name="openedVersion">The version of the caller's handle, or null if it has none.</param>
     public ChangeResult Acquire(VolumeKey volume, Caller by, ulong? openedVersion)
     {
         Command acquire =
@@ -203,24 +203,18 @@ internal sealed class CatalogWorld(World world)
     /// <param name="directories">The directories of "vms" and "gold".</param>
     public void Load(params Dictionary<string, byte[]>[] directories)
     {
-        world.LogFeatureLevel = FeatureGates.Latest;
         Advance(2);
         Dictionary<string, byte[]> Read(long pool) => directories.ElementAtOrDefault((int)pool - 1) ?? [];
         foreach (Pool pool in Catalog.GetPendingPools(world.Map).ToArray())
         {
-            IReadOnlyList<VolumeState> volumes = CatalogLoader.Decode(world.Map, pool.Id, Read(pool.Id));
+            IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool.Id, Read(pool.Id));
             if (!pool.Flags.HasFlag(PoolFlags.VolumeCatalog) && (volumes.Count > 0 || CatalogLoader.HasVolumeState(world.Map, pool.Id)))
             {
                 Ok(world.Apply(new Change { CatalogFreeze = new CatalogFreeze { Pool = pool.Id } })[0]);
             }
 
             PoolCatalog? own = Catalog.Pools.GetValueOrDefault(pool.Id);
-            foreach (VolumeRecord clone in CatalogLoader.GetUnverifiedClones(world.Map, pool.Id, own, volumes))
-            {
-                string key = VolumeDirectory.GetSnapshotKey(clone.Parent.Id, clone.Parent.Snapshot);
-                CatalogLoader.VerifyParent(pool.Id, clone, Read(clone.Parent.Pool).GetValueOrDefault(key));
-            }
-
+            CatalogLoader.DropUntrustedParents(world.Map, pool.Id, own, volumes);
             foreach (Change change in CatalogLoader.CreateChanges(
                 pool.Id, own, volumes, Read(pool.Id).GetValueOrDefault(VolumeDirectory.VersionKey)))
             {

@@ -82,12 +82,10 @@ public sealed class HostileVolumeClientTests
         Assert.Equal(other, Assert.Single(_world["v"].Handles).Snapshot);
     }
 
-    [Theory]
-    [InlineData(FeatureGates.Operations, ErrorCode.LimitExceeded)]
-    [InlineData(FeatureGates.VolumeCatalog, null)]
-    public void The_namespaces_of_one_pool_do_not_block_locks_in_another(uint level, ErrorCode? expected)
+    [Fact]
+    public void The_namespaces_of_one_pool_do_not_block_locks_in_another()
     {
-        World world = CreateCluster(level);
+        World world = new CatalogWorld().World;
         var full = world.Map.Namespaces.AddRange(Enumerable.Range(0, 50_000).Select(static i => new NamespaceId(Vms, $"{i}"))
             .Select(static id => KeyValuePair.Create(id, new NamespaceState(id))));
         world.State = world.State with { Map = world.Map with { Namespaces = full } };
@@ -95,7 +93,7 @@ public sealed class HostileVolumeClientTests
             TakeoverProtocol.CreateAcquireCommand(new NamespaceId(pool, "new"), world.Map.Epoch, "client.a", 1, "a", false, "", false));
 
         ResultAssert.Is(ErrorCode.LimitExceeded, Acquire(Vms), "too many namespaces");
-        Assert.Equal(expected, Acquire(Gold).Code);
+        Ok(Acquire(Gold));
     }
 
     [Fact]

@@ -127,28 +127,18 @@ public sealed class OpenVolumeRevocationTests
     }
 
     [Fact]
-    public void A_writer_of_an_older_release_counts_although_it_has_no_handle()
+    public void A_writer_in_a_pool_without_a_catalog_counts_although_it_has_no_handle()
     {
         CatalogWorld world = new();
         Caller host = world.AddClient("host1", "profile volumes pool=vms");
         CatalogWorld.Ok(world.Create("db"));
-        CatalogWorld.Ok(world.Acquire(world["db"].Key, host, openedVersion: null));
+        VolumeKey key = world["db"].Key;
+        world.World.State = world.World.State with { Volumes = VolumeCatalog.Empty };
+        CatalogWorld.Ok(world.Acquire(key, host, openedVersion: 1));
 
         ChangeResult refusal = world.World.Command(new Command { AuthRevoke = new() { Entity = host.Entity } });
 
-        ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "vms/db on host1");
-
-        // Right after an upgrade, the monitors know the lock but not yet the volume's name.
-        world.World.State = world.World.State with { Volumes = VolumeCatalog.Empty };
-        refusal = world.World.Command(new Command { AuthRevoke = new() { Entity = host.Entity } });
         ErrorAssert.Is(ErrorCode.ConfirmationRequired, refusal.Code, refusal.Message, "a volume of vms on host1");
-
-        // While OSDs run the older release, there is no catalog at all.
-        CatalogWorld upgrading = new(World.WithOsds(3, featureLevel: FeatureGates.Operations, logFeatureLevel: FeatureGates.Latest));
-        upgrading.World.CreatePool("vms");
-        CatalogWorld.Ok(upgrading.Acquire(new VolumeKey(CatalogWorld.Vms, "1"), Caller.Admin, openedVersion: null));
-        refusal = upgrading.RemovePool("vms");
-        ErrorAssert.Is(ErrorCode.VolumeInUse, refusal.Code, refusal.Message, "a volume of vms on console");
     }
 
     [Fact]

@@ -16,8 +16,7 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
         int process = random.Next(1, 4);
         Caller by = new((ulong)process, $"host{process}");
         VolumeUpdate label = new() { StrictLock = force, Labels = { new Maps.Wire.Option { Name = snapshot, Value = force ? "x" : "" } } };
-        uint level = world.World.State.ActiveFeatureLevel;
-        _ = random.Next(level >= FeatureGates.VolumeMoves ? 37 : level >= FeatureGates.Publications ? 32 : 24) switch
+        _ = random.Next(37) switch
         {
             0 or 1 => world.Create(path, by),
             2 or 3 => world.Clone(Pick(Paths), snapshot, path, by),

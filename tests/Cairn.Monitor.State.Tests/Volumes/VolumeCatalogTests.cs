@@ -45,17 +45,15 @@ public sealed class VolumeCatalogTests
     }
 
     /// <summary>Standbys are identified by the volume's ID, and backups by its first half, also after a move or a removal.</summary>
-    [Theory]
-    [InlineData(FeatureGates.WebConsole - 1, "3031323334353637")]
-    [InlineData(FeatureGates.WebConsole, "cfcecdcccbcac9c8")]
-    public void The_leader_determines_the_first_half_of_a_volume_ID(uint level, string expected)
+    [Fact]
+    public void The_leader_determines_the_first_half_of_a_volume_ID()
     {
-        CatalogWorld world = new(CreateCluster(level));
+        CatalogWorld world = new();
         VolumeCommand create = new() { Client = new() { Id = 1 }, Create = new() { Size = Size }, Volumes = { GetTarget("w") } };
         Change change = world.World.Change(new Command { Id = ByteString.CopyFromUtf8("0123456789abcdef"), Volume = create });
         change.Sender.Salt = ulong.MaxValue;
         Ok(world.World.Apply(change)[0]);
-        Assert.Equal($"{expected}3839616263646566", world["w"].Record.Id);
+        Assert.Equal("cfcecdcccbcac9c83839616263646566", world["w"].Record.Id);
     }
 
     [Fact]
@@ -241,15 +239,14 @@ public sealed class VolumeCatalogTests
         VolumeKey absent = new(Vms, new string('a', 32));
         NamespaceName name = new() { Pool = Vms, Namespace = absent.Namespace.Name };
         OsdMap before = _world.World.Map;
-        ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.Acquire(absent, Guest, openedVersion: null));
+        ResultAssert.Is(ErrorCode.InvalidArgument, _world.Acquire(absent, Guest, openedVersion: null));
         ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.Acquire(absent, Guest, ulong.MaxValue));
-        Command[] legacy =
+        Command[] bypassing =
         [
             new() { SnapshotCreate = new SnapshotCreate { Namespaces = { new NamespaceName { Pool = Vms, Namespace = "plain" }, name } } },
             new() { SnapshotScheduleSet = new SnapshotScheduleSet { Namespace = name } },
-            new() { NamespaceTrash = new NamespaceTrash { Pool = Vms, Namespace = name.Namespace, SeenEpoch = before.Epoch.Value } },
         ];
-        Assert.All(legacy, command => ResultAssert.Is(ErrorCode.UpgradeRequired, _world.World.Command(command)));
+        Assert.All(bypassing, command => ResultAssert.Is(ErrorCode.Refused, _world.World.Command(command)));
         Assert.Equal(before.Epoch, _world.World.Map.Epoch);
     }
 
@@ -281,6 +278,7 @@ public sealed class VolumeCatalogTests
         {
             Command acquire = TakeoverProtocol.CreateAcquireCommand(
                 _world["v"].Key.Namespace, _world.World.Map.Epoch, Guest.Entity, 3, host, joins, "", joins);
+            acquire.NamespaceAcquire.OpenedVersion = _world["v"].Record.Version;
             return _world.World.Command(acquire);
         }
 
@@ -426,8 +424,9 @@ public sealed class VolumeCatalogTests
     public void Breaking_the_lock_fences_the_writer_or_else_forgets_the_previous_servers()
     {
         NamespaceId id = _world["v"].Key.Namespace;
-        Ok(_world.World.Command(
-            TakeoverProtocol.CreateAcquireCommand(id, _world.World.Map.Epoch, "client.b", 7, "b", false, "there", false)));
+        Command acquire = TakeoverProtocol.CreateAcquireCommand(id, _world.World.Map.Epoch, "client.b", 7, "b", false, "there", false);
+        acquire.NamespaceAcquire.OpenedVersion = _world["v"].Record.Version;
+        Ok(_world.World.Command(acquire));
         Ok(_world.Run("v", new() { BreakLock = new VolumeBreakLock() }));
         Assert.Empty(_world.World.Map.Namespaces[id].Writers);
         Assert.True(_world.World.Map.Namespaces[id].WasTakenOverFrom("there"));

@@ -11,10 +11,10 @@ public sealed class VolumeMoveTests
     public VolumeMoveTests() => Ok(_world.Create("a"));
 
     [Fact]
-    public void A_volume_that_an_older_release_has_open_is_not_moved()
+    public void A_volume_whose_client_cannot_follow_it_is_not_moved()
     {
         Ok(_world.Open("a", new Caller(7, "old") { FollowsMoves = false }));
-        ResultAssert.Is(ErrorCode.VolumeInUse, _world.Move("a", "gold/a"), "before the upgrade");
+        ResultAssert.Is(ErrorCode.VolumeInUse, _world.Move("a", "gold/a"), "does not support moves");
     }
 
     [Fact]

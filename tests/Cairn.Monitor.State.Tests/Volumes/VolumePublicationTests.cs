@@ -135,14 +135,6 @@ public sealed class VolumePublicationTests
         Assert.True(_world.Catalog.Find(key)!.Record.IsKeptForSnapshots);
     }
 
-    [Fact]
-    public void Monitors_of_an_older_feature_level_refuse_a_deferred_removal()
-    {
-        CatalogWorld old = new(CreateCluster(FeatureGates.Administration));
-        Ok(old.Create("v"));
-        Assert.Equal(ErrorCode.UpgradeRequired, old.Run("v", new() { RemoveDeferred = new VolumeRemove() }).Code);
-    }
-
     private ChangeResult Publish(ulong version) => _world.Run("v", new() { Publish = new() { Entity = _node.Entity, Version = version } });
 
     private ChangeResult Unpublish(ulong version) => _world.Run("v", new() { Unpublish = new() { Version = version } });

@@ -28,50 +28,24 @@ public sealed class HostFileTests : IDisposable
         Assert.False(own.Contains(2));
     }
 
-    [Fact]
-    public void The_IDs_of_an_earlier_release_are_carried_over_once_without_writing_to_its_directory()
-    {
-        string path = Path.Combine(_directory, "cairn-nbd", "processes");
-        string legacy = WriteFile("cairn/nbd/processes", "1\nsome text\n2");
-        string victim = WriteFile("victim", "precious");
-        File.CreateSymbolicLink(legacy + ".new", victim);
-        LocalClientIdSet.Register(path, 3, legacy);
-        File.WriteAllText(legacy, "9");
-        LocalClientIdSet.Register(path, 4, legacy);
-        Assert.Equal(("1\n2\n3\n4", "precious"), (File.ReadAllText(path), File.ReadAllText(victim)));
-    }
-
     [Theory]
     [InlineData("file link")]
     [InlineData("directory link")]
-    [InlineData("directory")]
-    public void A_forged_file_of_an_earlier_release_is_ignored(string kind)
+    public void A_file_that_is_reached_through_a_link_is_refused(string kind)
     {
         string target = WriteFile("elsewhere/processes", "1");
-        string legacy = Path.Combine(_directory, "nbd", "processes");
+        string path = Path.Combine(_directory, "nbd", "processes");
         if (kind == "directory link")
         {
-            Directory.CreateSymbolicLink(Path.GetDirectoryName(legacy)!, Path.GetDirectoryName(target)!);
-        }
-        else if (kind == "file link")
-        {
-            Directory.CreateDirectory(Path.GetDirectoryName(legacy)!);
-            File.CreateSymbolicLink(legacy, target);
+            Directory.CreateSymbolicLink(Path.GetDirectoryName(path)!, Path.GetDirectoryName(target)!);
         }
         else
         {
-            Directory.CreateDirectory(legacy);
+            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+            File.CreateSymbolicLink(path, target);
         }
 
-        Assert.False(LocalClientIdSet.Register(Path.Combine(_directory, "processes"), 2, legacy).Contains(1));
-    }
-
-    [Fact]
-    public void A_file_of_an_earlier_release_is_trusted_only_if_it_belongs_to_this_user()
-    {
-        string legacy = WriteFile("nbd/processes", "1");
-        bool isForeign = Libc.chown(legacy, Libc.geteuid() + 1, 0) == 0; // Only root can do this.
-        Assert.Equal(!isForeign, LocalClientIdSet.Register(Path.Combine(_directory, "processes"), 2, legacy).Contains(1));
+        Assert.Throws<IOException>(() => LocalClientIdSet.Register(path, 2));
     }
 
     [Fact]
@@ -137,7 +111,7 @@ public sealed class HostFileTests : IDisposable
         Assert.Null(new FileInfo(links.GetLinkPath(Backend)).LinkTarget);
     }
 
-    /// <summary>An earlier release may have attached a device under such a name.</summary>
+    /// <summary>Another program may have attached a device under such a name.</summary>
     [Theory]
     [InlineData("../victim")]
     [InlineData("vms/../../victim")]

@@ -192,15 +192,16 @@ public sealed class MainPathTests
     }
 
     [Fact]
-    public void A_resent_operation_that_also_reads_gets_ResultsLost()
+    public void A_resent_operation_whose_results_are_too_large_for_the_log_gets_ResultsLost()
     {
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
-        cluster.Execute("a", new SetXattrOp("x", new byte[] { 1 }));
+        byte[] large = [.. Enumerable.Repeat((byte)1, 200)];
+        cluster.Execute("a", new SetXattrOp("x", large));
         ObjectOp[] swap = [new GetXattrOp("x"), new SetXattrOp("x", new byte[] { 2 })];
         ulong sequence = cluster.Submit("a", swap);
         cluster.Run();
-        Assert.Equal([1], cluster.FindReply(sequence)!.Results[0].Data.ToArray());
+        Assert.Equal(large, cluster.FindReply(sequence)!.Results[0].Data.ToArray());
         cluster.Resend(sequence, "a", swap);
         cluster.Run();
         Assert.Equal(OpStatus.ResultsLost, cluster.FindReply(sequence)!.Status);

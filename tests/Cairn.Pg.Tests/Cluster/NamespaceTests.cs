@@ -67,7 +67,7 @@ public sealed class NamespaceTests
             _cluster.Write($"o{i}", "x");
         }
 
-        ChangeNamespace(static s => s with { Writers = [], Removal = new NamespaceTrashInfo(0, 0, "", []) });
+        ChangeNamespace(static s => s with { Writers = [], Removal = new NamespaceTrashInfo(0, 0, "") });
         _cluster.RunFor(2000);
         Assert.Equal(41, _cluster.GetContent(0).Split(' ').Length);
 
@@ -90,7 +90,7 @@ public sealed class NamespaceTests
 
         _cluster.Osds[2].DiskStalled = true;
         ChangeNamespace(
-            static s => s with { Writers = [], Removal = new NamespaceTrashInfo(0, 0, "", []) { PurgeStartedIn = new Epoch(1) } });
+            static s => s with { Writers = [], Removal = new NamespaceTrashInfo(0, 0, "") { PurgeStartedIn = new Epoch(1) } });
         Assert.InRange(_cluster.GetContent(0).Split(' ').Length, 2, 40);
         _cluster.Osds[2].DiskStalled = false;
         _cluster.Down(0, 1, 2);
@@ -113,7 +113,7 @@ public sealed class NamespaceTests
         _cluster.Up(2, 0, 2);
         _cluster.Run();
         ChangeNamespace(
-            static s => s with { Writers = [], Removal = new NamespaceTrashInfo(0, 0, "", []) { PurgeStartedIn = new Epoch(1) } });
+            static s => s with { Writers = [], Removal = new NamespaceTrashInfo(0, 0, "") { PurgeStartedIn = new Epoch(1) } });
         _cluster.RunFor(3000);
         Assert.Contains("a=y", _cluster.GetContent(0), StringComparison.Ordinal);
         Assert.DoesNotContain(_cluster.Primary.Reserved, static r => r.Side == ReservationKind.Removal);

@@ -72,7 +72,4 @@ public sealed record ClusterOptions
     public uint MonitorMapsMax { get; init; } = 20_000;
 
     public string GetHost(int osd) => FormattableString.Invariant($"host-{osd / OsdsPerHost}");
-
-    /// <summary>Whether the monitors enable locks, watches and logged results, as they do once every OSD supports them.</summary>
-    public bool HasObjectLeases { get; init; }
 }

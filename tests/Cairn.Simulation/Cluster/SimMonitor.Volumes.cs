@@ -86,7 +86,7 @@ public sealed partial class SimMonitor
                 Dictionary<string, byte[]> entries =
                     directory.Catalog.GetDirectoryChanges([]).ToDictionary(static e => e.Key, static e => e.Value!);
                 foreach (Change change in CatalogLoader.CreateChanges(
-                    pool, _state.Volumes.Pools.GetValueOrDefault(pool), CatalogLoader.Decode(Map, pool, entries),
+                    pool, _state.Volumes.Pools.GetValueOrDefault(pool), VolumeDirectory.Decode(pool, entries),
                     VolumeDirectory.EncodeVersion(directory.Catalog.Version)))
                 {
                     Propose(change);

@@ -185,7 +185,7 @@ public sealed partial class SimMonitor : INetworkNode
             CrushWeight = 1,
             Incarnation = incarnation,
             Generation = generation,
-            FeatureLevel = FeatureGates.Latest,
+            FeatureLevel = FeatureLevel.Latest,
         },
     });
 
@@ -281,7 +281,7 @@ public sealed partial class SimMonitor : INetworkNode
         ClockMs = ClockMs,
         Changes = { changes },
         Limits = _limits,
-        FeatureLevel = FeatureGates.Latest,
+        FeatureLevel = FeatureLevel.Latest,
     };
 
     private IReadOnlyList<ChangeResult> Apply(Change[] changes)
@@ -345,7 +345,7 @@ public sealed partial class SimMonitor : INetworkNode
         TrimMaps();
         EvaluateVolumes();
         EvaluateFailures();
-        if (_simCluster.Options.HasObjectLeases && OsdFeatureLevelDetector.FindRequiredLevel(_state, Map) is { } level)
+        if (OsdFeatureLevelDetector.FindRequiredLevel(_state, Map) is { } level)
         {
             Propose(level);
         }

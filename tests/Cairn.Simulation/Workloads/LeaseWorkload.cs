@@ -79,7 +79,7 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
             {
                 await run(process, await OpenAsync(process), _random.Pick(Names));
             }
-            catch (CairnException e) when (e.IsTransient || e is ObjectNotFoundException || e.ErrorCode == ErrorCode.UpgradeRequired)
+            catch (CairnException e) when (e.IsTransient || e is ObjectNotFoundException)
             {
                 _cluster.Trace($"client.{process.Number}: {e.Message}");
             }

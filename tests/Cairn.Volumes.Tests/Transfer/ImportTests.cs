@@ -43,14 +43,6 @@ public sealed class ImportTests
     });
 
     [Fact]
-    public void A_chain_of_diffs_from_an_earlier_release_is_continued() => Simulate(async world =>
-    {
-        await world.Pool.Transfer.ImportDiffAsync("v", CreateDiff(null, "snapshot-23", Size));
-        await world.Pool.Transfer.ImportDiffAsync("v", CreateDiff("snapshot-23-0123abcd", "snapshot-24-0123abcd", Size));
-        await FailsAsync(ErrorCode.DiffMismatch, world.Pool.Transfer.ImportDiffAsync("v", CreateDiff("snapshot-24-ffffffff", "x", Size)));
-    });
-
-    [Fact]
     public void An_import_that_was_killed_cannot_be_opened_and_can_be_repeated_at_once() => Simulate(async world =>
     {
         VolumeProcess host = await world.AddHostAsync("killed");

@@ -252,7 +252,7 @@ public sealed class AuthAdmin
         {
             known = await _monitors.CallAsync((m, call) => m.ListCertificatesAsync(new() { Entity = entity }, call), cancellationToken);
         }
-        catch (AdminException e) when (e.Reason is ErrorCode.UpgradeRequired or ErrorCode.PermissionDenied)
+        catch (AdminException e) when (e.Reason == ErrorCode.PermissionDenied)
         {
             _monitors.Notify($"certificates are not listed: {e.Message}");
         }

@@ -115,7 +115,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
     {
         try
         {
-            OsdMap map = await asCa.GetMapAsync(cancellationToken);
+            await asCa.GetMapAsync(cancellationToken); // The map updates the trusted CAs.
             if (asCa.Identity.TrustedCas.Current.Subject != ca.Certificate.Subject)
             {
                 return null;
@@ -123,24 +123,8 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
 
             AuthIssue issue =
                 new() { Certificate = ca.Describe(holder, monitors.Time), KeepExisting = request.KeepOld, Confirm = request.Confirm };
-            CommandResult result = await asCa.SubmitAsync(new() { AuthIssue = issue }, cancellationToken);
-            // INVALID means that some daemons run an older release. New hosts must be able to join during an upgrade.
-            if (result.Status == CommandStatus.Invalid && !request.KeepOld)
-            {
-                AuthRevoke revoke = new() { Entity = $"{holder.Name}", Confirm = request.Confirm };
-                result = await asCa.SubmitAsync(new() { AuthRevoke = revoke }, cancellationToken);
-                if (result.Status == CommandStatus.Invalid)
-                {
-                    monitors.Notify($"the previous certificates of {holder.Name} were not revoked: {result.Message}");
-                }
-            }
-
-            return result.Status switch
-            {
-                CommandStatus.Ok => (result.Generation, !request.KeepOld),
-                CommandStatus.Invalid => (map.GetNextCertGeneration($"{holder.Name}"), false),
-                _ => throw new AdminException(result.Code, result.Message),
-            };
+            CommandResult result = await asCa.ExecuteCommandAsync(new() { AuthIssue = issue }, cancellationToken);
+            return (result.Generation, !request.KeepOld);
         }
         catch (AdminException e) when (e.Reason == ErrorCode.MonitorUnreachable && !request.KeepOld)
         {

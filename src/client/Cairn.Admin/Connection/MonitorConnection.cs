@@ -111,16 +111,7 @@ internal sealed class MonitorConnection(CairnClientOptions options, Action<strin
 
     /// <summary>Submits a command. The caller must check the result for a rejection.</summary>
     public async Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken) =>
-        UncheckedCommands.GetMissingFlag(command) is { } flag
-        && (await GetMonStatAsync(cancellationToken)).FeatureLevel < UncheckedCommands.CheckedFrom
-            ? new CommandResult
-            {
-                Status = CommandStatus.Refused,
-                ErrorNumber = (uint)ErrorCode.ConfirmationRequired,
-                Message = "a monitor is running an older release, which cannot check whether this affects open volumes; "
-                    + $"finish the upgrade first (see 'cairn versions'), or pass {flag}",
-            }
-            : await AwaitAsync(Session.SubmitCommandAsync(command, User, cancellationToken));
+        await AwaitAsync(Session.SubmitCommandAsync(command, User, cancellationToken));
 
     /// <summary>Applies a change.</summary>
     /// <exception cref="AdminException">The cluster rejected the command. The message gives the reason.</exception>

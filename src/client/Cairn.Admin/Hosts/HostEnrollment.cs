@@ -93,7 +93,7 @@ internal static class HostEnrollment
         return daemons;
     }
 
-    /// <summary>In clusters from earlier releases, monitors are not named after their hosts.</summary>
+    /// <summary>A monitor that was set up with <c>cairn-bootstrap-mon</c> need not be named after its host.</summary>
     private static void ThrowIfMonitorHasOtherName(OsdMap map, string host)
     {
         static string? GetHost(string address) => HostPort.TryParse(address, out HostPort parsed) ? parsed.Host : null;

@@ -172,9 +172,9 @@ public sealed class OsdManager
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
 
-        // Entries expire by the monitors' own clock. A monitor of an older release does not report that clock, and uses Unix time.
+        // Entries expire by the monitors' own clock.
         long clockMs = (await _monitors.GetMonStatAsync(cancellationToken)).ClockMs;
-        DateTimeOffset zero = clockMs == 0 ? DateTimeOffset.UnixEpoch : _monitors.Time.GetUtcNow().AddMilliseconds(-clockMs);
+        DateTimeOffset zero = _monitors.Time.GetUtcNow().AddMilliseconds(-clockMs);
         return map.Blocklist.ToDictionary(static b => b.Key, b => zero.AddMilliseconds(b.Value));
     }
 
@@ -186,13 +186,10 @@ public sealed class OsdManager
                 .Where(o => o.Slow || !onlySlow),
         ]);
 
-    internal static HistoricOps ToHistoricOps(ListOpsReply reply) => reply.HistoryThresholdMs == 0
-        ? throw new AdminException(
-            ErrorCode.UpgradeRequired, "this OSD is running an older release that does not keep an operation history")
-        : new(
-            reply.HistoryThresholdMs,
-            [.. reply.Ops.Select(
-                o => new HistoricOp(o.ArrivedUnixMs, o.AgeMs, o.QueuedMs, o.Request, o.Client, o.Pg, o.Object, o.Steps, o.State))]);
+    internal static HistoricOps ToHistoricOps(ListOpsReply reply) => new(
+        reply.HistoryThresholdMs,
+        [.. reply.Ops.Select(
+            o => new HistoricOp(o.ArrivedUnixMs, o.AgeMs, o.QueuedMs, o.Request, o.Client, o.Pg, o.Object, o.Steps, o.State))]);
 
     private Task<SafetyCheck> CheckAsync(SafetyCheckKind kind, IReadOnlyCollection<string> names, CancellationToken cancellationToken) =>
         SafetyCheck.RunAsync(

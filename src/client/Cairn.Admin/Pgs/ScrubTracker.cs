@@ -34,7 +34,7 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
     /// <param name="recheckInterval">The time after which a request is repeated.</param>
     public async Task RequestScrubAsync(OsdAdminClients admins, TimeSpan recheckInterval, CancellationToken cancellationToken)
     {
-        // An older OSD would scrub again after a repeated request.
+        // A PG that is being scrubbed has evidently received its request.
         HashSet<PgId> scrubbing = [.. _stats.Where(static s => s.States.HasFlag(PgStates.Scrubbing))
             .Select(static s => new PgId(s.Pool, s.Seed))];
         PgId[] due =

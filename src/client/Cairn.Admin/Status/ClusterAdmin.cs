@@ -80,34 +80,8 @@ public sealed class ClusterAdmin
     /// <summary>Gets the release of each daemon.</summary>
     public async Task<ClusterVersions> GetVersionsAsync(CancellationToken cancellationToken = default)
     {
-        // The monitors are queried in turn. During an upgrade, some of them may not support the call.
-        bool isUnsupported = false;
-        foreach (MonitorService.MonitorServiceClient monitor in _monitors.Clients)
-        {
-            try
-            {
-                return Convert(await monitor.VersionsAsync(
-                    new(), deadline: _monitors.Time.GetDeadline(TimeSpan.FromSeconds(5)), cancellationToken: cancellationToken));
-            }
-            catch (RpcException e)
-            {
-                cancellationToken.ThrowIfCancellationRequested();
-                isUnsupported = e.StatusCode switch
-                {
-                    StatusCode.Unimplemented => true,
-                    StatusCode.Unavailable or StatusCode.DeadlineExceeded => isUnsupported,
-                    _ => throw AdminException.From(e),
-                };
-            }
-        }
-
-        return isUnsupported
-            ? throw new AdminException(
-                ErrorCode.UpgradeRequired,
-                "the monitors are running an older release that does not report versions; upgrade at least one monitor first")
-            : Convert(await _monitors.CallAsync(static (m, call) => m.VersionsAsync(new(), call), cancellationToken));
-
-        static ClusterVersions Convert(VersionsReply reply) => new(
+        VersionsReply reply = await _monitors.CallAsync(static (m, call) => m.VersionsAsync(new(), call), cancellationToken);
+        return new ClusterVersions(
             [.. reply.Daemons.Select(static d => new DaemonVersion(d.Name, d.Version, d.FeatureLevel))], reply.FeatureLevel,
             reply.OsdFeatureLevel, [.. reply.Waiting]);
     }

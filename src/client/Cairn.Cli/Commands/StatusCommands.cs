@@ -55,7 +55,7 @@ internal static class StatusCommands
                     .OrderByDescending(static g => g.Key.Level).ThenBy(static g => g.Key.Version, StringComparer.Ordinal),
                 static g => g.Key.Level == 0
                     ? ["unreachable", "", string.Join(' ', g)]
-                    : [g.Key.Version.Length == 0 ? "older" : g.Key.Version, g.Key.Level, string.Join(' ', g)]),
+                    : [g.Key.Version, g.Key.Level, string.Join(' ', g)]),
             $"the monitors are at feature level {v.FeatureLevel}; all OSDs support feature level {v.OsdFeatureLevel}",
             .. v.Waiting,
         ]));

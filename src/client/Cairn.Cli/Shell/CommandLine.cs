@@ -16,7 +16,6 @@ internal static class CommandLine
         args = hint is null ? CephAliases.Translate(args) ?? args : args;
         RootCommand root = CreateRootCommand();
         ParserConfiguration configuration = new() { ResponseFileTokenReplacer = null };
-        args = DeprecatedNames.Translate(root, args, configuration);
         ParseResult parsed = root.Parse(args, configuration);
         // The token is read directly, because reading the option's value throws if it is invalid.
         bool isJson = parsed.GetResult(GlobalOptions.Format)?.Tokens is [{ Value: "json" or "json-pretty" }];

@@ -21,26 +21,6 @@ internal static class LeaseClient
     public static TimeSpan GetDuration(Lease lease) =>
         lease.DurationMs == 0 ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(lease.DurationMs);
 
-    /// <summary>An older OSD would close the connection. A new cluster enables the steps just after its first OSD has booted.</summary>
-    public static async Task WaitUntilEnabledAsync(OsdObjecter objecter, string target, CancellationToken cancellationToken)
-    {
-        using TimeoutSource limit = new(TimeSpan.FromSeconds(3), objecter.Time, cancellationToken);
-        try
-        {
-            for (OsdMap map = objecter.Map!; !map.HasObjectLeases;)
-            {
-                map = await objecter.WaitForMapAsync(map.Epoch.Next, limit.Token).NoContext();
-            }
-        }
-        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
-        {
-            throw new CairnException(CairnStatus.NotSupported, $"{target}: {ObjectOp.NotEnabledMessage}")
-            {
-                ErrorCode = ErrorCode.UpgradeRequired,
-            };
-        }
-    }
-
     /// <returns>The lease, with a new ID and its version.</returns>
     public static async Task<Lease> AcquireAsync(PoolContext pool, string name, Lease template, CancellationToken cancellationToken)
     {

@@ -55,13 +55,6 @@ internal sealed class StripeIntent
         new(pool, name, generation, await ObjectLock.AcquireAsync(
             GetIntents(pool), GetRecordName(name, generation), Lock, expiresLocally: false, cancellationToken).NoContext());
 
-    /// <summary>For changes that never modify a referenced stripe unit. Those need no record while older OSDs cannot store one.</summary>
-    public static Task<StripeIntent> BeginIfSupportedAsync(
-        PoolContext pool, string name, ulong generation, CancellationToken cancellationToken) =>
-        pool.Objecter.Map!.HasObjectLeases
-            ? BeginAsync(pool, name, generation, cancellationToken)
-            : Task.FromResult(new StripeIntent(pool, name, generation, null));
-
     /// <summary>Without a record, this removes the stripe units, so that a repeated removal still finds them through the layout.</summary>
     public static async Task<StripeIntent> BeginRemovalAsync(
         PoolContext pool, string name, StripeLayout layout, CancellationToken cancellationToken)
@@ -69,7 +62,7 @@ internal sealed class StripeIntent
         StripeIntent intent;
         try
         {
-            intent = await BeginIfSupportedAsync(pool, name, layout.Generation, cancellationToken).NoContext();
+            intent = await BeginAsync(pool, name, layout.Generation, cancellationToken).NoContext();
         }
         catch (NoSpaceException)
         {

@@ -52,7 +52,7 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         {
             // If the object cannot be replaced, fail before much data is sent.
             _ = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
-            StripeIntent intent = await StripeIntent.BeginIfSupportedAsync(pool, name, _layout.Generation, cancellationToken).NoContext();
+            StripeIntent intent = await StripeIntent.BeginAsync(pool, name, _layout.Generation, cancellationToken).NoContext();
             _intents.Insert(0, intent);
             await WriteUnitsAsync(intent, start.Skip(1), reader, cancellationToken).NoContext();
             length = _layout.Size;
@@ -170,7 +170,7 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
 
         if (found is not null)
         {
-            _intents.Add(_replaced = await StripeIntent.BeginIfSupportedAsync(pool, name, found.Generation, cancellationToken).NoContext());
+            _intents.Add(_replaced = await StripeIntent.BeginAsync(pool, name, found.Generation, cancellationToken).NoContext());
             _replaced.LastUnit = found.ExtraUnitCount;
         }
     }

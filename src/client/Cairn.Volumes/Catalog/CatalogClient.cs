@@ -173,11 +173,6 @@ internal sealed class CatalogClient
         command.Client = new VolumeClientInfo { Id = Client.Id, Host = Client.HostName, Process = ProcessName, FollowsMoves = true };
         for (long started = Time.GetTimestamp(); ; await Task.Delay(RetryDelay, Time, cancellationToken).NoContext())
         {
-            if (!Client.HasVolumeCatalog)
-            {
-                return await LegacyCatalog.AnswerAsync(Client, command, cancellationToken).NoContext();
-            }
-
             CommandResult result = await SubmitAsync(new Command { Volume = command }, cancellationToken).NoContext();
             if (result.Status == CommandStatus.Ok)
             {

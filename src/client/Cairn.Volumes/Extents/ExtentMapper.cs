@@ -118,11 +118,6 @@ internal sealed class ExtentMapper(Volume volume)
         {
             return await GetParentExtentsAsync(view, start, end).NoContext(); // The object was removed concurrently.
         }
-        catch (CairnException e) when (e.Status == CairnStatus.NotSupported)
-        {
-            // An older OSD cannot map data, so assume that the entire range contains data.
-            return [new VolumeExtent(start, end - start, true)];
-        }
 
         AddExtent(extents, at, end, isData: false);
         return extents;

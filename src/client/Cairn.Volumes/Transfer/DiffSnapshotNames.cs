@@ -14,11 +14,4 @@ internal static class DiffSnapshotNames
     /// <returns>The snapshot that a diff means, or null. It is unnamed if the diff comes from a copy of this volume.</returns>
     public static SnapshotDescription? Find(VolumeDescription volume, string name) =>
         volume.Snapshots.FirstOrDefault(s => Get(volume.Record.Id, (long)s.Id, s.Name) == name);
-
-    /// <summary>Like <see cref="Find"/>, but also continues a chain from an earlier release, whose names lack the volume.</summary>
-    public static SnapshotDescription? FindBase(VolumeDescription volume, string name) => Find(volume, name)
-        ?? (name.Split('-') is [_, var id, { Length: 8 } source] && name.StartsWith(Prefix, StringComparison.Ordinal)
-            && !volume.Record.Id.StartsWith(source, StringComparison.Ordinal)
-            ? Find(volume, Prefix + id)
-            : null);
 }

@@ -176,7 +176,7 @@ internal sealed class VolumeImporter(VolumePool pool)
                 $"this diff has already been applied: volume {volume} has a snapshot '{header.To}'", ErrorCode.SnapshotExists);
         }
 
-        ulong fromId = header.From is null ? 0 : DiffSnapshotNames.FindBase(found, header.From) is { } snapshot
+        ulong fromId = header.From is null ? 0 : DiffSnapshotNames.Find(found, header.From) is { } snapshot
             ? snapshot.Id
             : throw new VolumeException(
                 ErrorCode.DiffMismatch,

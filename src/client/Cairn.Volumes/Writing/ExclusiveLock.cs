@@ -480,7 +480,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 throw result.Code switch
                 {
                     ErrorCode.VolumeInUse or ErrorCode.VolumeInTrash => new VolumeLockException(result.Message, code: result.Code),
-                    ErrorCode.LimitExceeded or ErrorCode.UpgradeRequired or ErrorCode.VolumeMoved =>
+                    ErrorCode.LimitExceeded or ErrorCode.VolumeMoved =>
                         new VolumeException(ErrorCode.Unavailable, result.Message),
                     _ => VolumeException.Create(result.Code, result.Message),
                 };

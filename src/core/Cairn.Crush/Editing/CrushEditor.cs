@@ -28,12 +28,6 @@ public sealed partial class CrushEditor
 
     public WeightSetEditor WeightSets { get; }
 
-    /// <summary>
-    /// Whether a new bucket gets an entry in every weight set, as in Ceph. Without one, the shadow trees treat its weight as 0. False only
-    /// for replaying monitor logs that predate this behavior.
-    /// </summary>
-    public bool AddsBucketsToWeightSets { get; init; } = true;
-
     public CrushTunables Tunables
     {
         get => _draft.Tunables;
@@ -71,10 +65,7 @@ public sealed partial class CrushEditor
     {
         int id = FindFreeBucketId();
         _draft.AddOrUpdate(new CrushBucket { Id = id, Name = name, Type = type, Algorithm = algorithm });
-        if (AddsBucketsToWeightSets)
-        {
-            WeightSets.AddBucket(id);
-        }
+        WeightSets.AddBucket(id);
 
         return id;
     }

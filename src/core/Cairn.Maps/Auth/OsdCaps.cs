@@ -43,7 +43,7 @@ public sealed class OsdCaps
     /// <summary>Whether the access is allowed for at least some objects.</summary>
     public bool AllowsAnyObject(Access required) => _grants.Any(g => (g.Access & required) == required);
 
-    /// <summary>Whether a grant is a role's profile, which older releases cannot parse.</summary>
+    /// <summary>Whether a grant is a role's profile.</summary>
     public bool HasRole => _grants.Any(static g => g.Role != Role.None);
 
     public bool IsEmpty => _grants.IsEmpty;

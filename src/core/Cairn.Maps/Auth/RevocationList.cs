@@ -37,11 +37,11 @@ public sealed record RevocationList
     /// <summary>The encryption settings, or null if none has ever been set. See <see cref="OsdMap.Encryption"/>.</summary>
     public EncryptionPolicy? Encryption { get; init; }
 
-    /// <summary>The feature level that every OSD supports, or 0 if it is below <see cref="FeatureLevel.ObjectLeases"/>.</summary>
+    /// <summary>The stored form of <see cref="OsdMap.RequiredOsdLevel"/>.</summary>
     /// <remarks>Source: Ceph, <c>require_osd_release</c>.</remarks>
     public uint RequiredOsdLevel { get; init; }
 
-    /// <summary>Whether the list is empty, in which case older releases that do not support it can still run.</summary>
+    /// <summary>Whether the list is empty, in which case it is omitted from the encoded map.</summary>
     public bool IsEmpty =>
         Generations.IsEmpty && Keys.IsEmpty && TrustedCas is null && JoinTokens.IsEmpty && Encryption is null && RequiredOsdLevel == 0;
 

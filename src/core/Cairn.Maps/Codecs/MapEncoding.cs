@@ -84,7 +84,7 @@ internal sealed class MapEncoding
 
     public byte[] ToArray() => Join(_segments);
 
-    /// <summary>Computes the CRC. It excludes the fields that older releases do not know, because those releases also verify it.</summary>
+    /// <summary>Computes the CRC, which stored incrementals contain. Only the digest covers the remaining segments.</summary>
     public uint ComputeCrc()
     {
         uint crc = 0;

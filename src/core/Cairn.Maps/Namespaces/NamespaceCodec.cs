@@ -33,7 +33,6 @@ internal static class NamespaceCodec
                 PurgeAtMs = removal.PurgeAtMs,
                 RequestedUnixMs = removal.TrashedUnixMs,
                 Label = removal.Label,
-                RestoreData = ByteString.CopyFrom(removal.RestoreData.AsSpan()),
                 PurgeStartedIn = removal.PurgeStartedIn.Value,
             };
         }
@@ -84,7 +83,7 @@ internal static class NamespaceCodec
         PreviousServers = [.. wire.PreviousServers.Select(static f => new PreviousServer(f.Name, f.Shared, f.TakenOver))],
         Publications = [.. wire.Publications],
         Removal = wire.Removal is { } removal
-            ? new NamespaceTrashInfo(removal.PurgeAtMs, removal.RequestedUnixMs, removal.Label, [.. removal.RestoreData.Span])
+            ? new NamespaceTrashInfo(removal.PurgeAtMs, removal.RequestedUnixMs, removal.Label)
             {
                 PurgeStartedIn = new Epoch(removal.PurgeStartedIn),
             }

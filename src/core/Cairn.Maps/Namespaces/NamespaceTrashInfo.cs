@@ -1,5 +1,3 @@
-using System.Collections.Immutable;
-
 namespace Cairn.Maps.Namespaces;
 
 /// <summary>
@@ -8,8 +6,7 @@ namespace Cairn.Maps.Namespaces;
 /// <param name="PurgeAtMs">When the purge is scheduled, in cluster time, which wall clock changes do not affect.</param>
 /// <param name="TrashedUnixMs">When the namespace was moved to the trash, by the monitors' wall clock. For display only.</param>
 /// <param name="Label">The user-visible name that the namespace had.</param>
-/// <param name="RestoreData">Opaque data that the owner needs to restore the namespace.</param>
-public sealed record NamespaceTrashInfo(long PurgeAtMs, long TrashedUnixMs, string Label, ImmutableArray<byte> RestoreData)
+public sealed record NamespaceTrashInfo(long PurgeAtMs, long TrashedUnixMs, string Label)
 {
     /// <summary>
     /// The epoch in which the permanent removal of its objects started. If it is not set, the namespace can still be restored.

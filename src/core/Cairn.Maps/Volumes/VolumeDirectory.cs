@@ -5,7 +5,7 @@ using Google.Protobuf;
 namespace Cairn.Maps.Volumes;
 
 /// <summary>
-/// The format of a pool's volume directory, as described in volumes.proto. Every host could write it before feature level 9, so its
+/// The format of a pool's volume directory, as described in volumes.proto. Clients can write it until the monitors reserve it, so its
 /// content is hostile input: a record that fails validation becomes a damaged volume, which can be listed and removed but not opened.
 /// </summary>
 public static class VolumeDirectory
@@ -19,45 +19,23 @@ public static class VolumeDirectory
     /// <summary>Later than the year 8000, and earlier than the end of <see cref="DateTimeOffset"/>.</summary>
     public const long MaxTimeMs = 200_000_000_000_000;
 
-    private const string ParentFeature = "parent";
-    private const string RestoreFeature = "restore";
-    private const string ImportFeature = "import";
-
     public static bool IsDirectory(string ns, string? name) => ns.Length == 0 && name == ObjectName;
 
     public static string GetRecordKey(string id) => "volume/" + id;
-
-    public static string GetNameKey(string name) => "name/" + name;
 
     public static string GetSnapshotKey(string id, ulong snapshot) => $"snapshot/{id}/{FormatSnapshotId(snapshot)}";
 
     /// <summary>Returns the value of the entry <see cref="VersionKey"/>.</summary>
     public static byte[] EncodeVersion(ulong version) => Encoding.UTF8.GetBytes(version.ToString(CultureInfo.InvariantCulture));
 
-    /// <summary>Returns the omap entries of a volume, in a form that clients of older releases can still open.</summary>
+    /// <summary>Returns the omap entries of a volume.</summary>
     public static IEnumerable<KeyValuePair<string, byte[]>> Encode(VolumeRecord record, IEnumerable<SnapshotRecord> snapshots)
     {
-        VolumeRecord stored = record.Clone();
-        stored.RestoringSnapshot = record.Job is { Kind: VolumeJobKind.Restore } restore ? restore.Snapshot : 0;
-        stored.RequiredFeatures.Add(record.Parent is { Size: > 0 } ? [ParentFeature] : Array.Empty<string>());
-        if (record.IsInconsistent || record.Damage.Length > 0)
-        {
-            stored.RequiredFeatures.Add(stored.RestoringSnapshot > 0 ? RestoreFeature : ImportFeature);
-        }
-
-        yield return new(record.Trash is null ? GetRecordKey(record.Id) : "trash/" + record.Id, stored.ToByteArray());
-        if (record.Trash is null)
-        {
-            yield return new(GetNameKey(record.Name), Encoding.UTF8.GetBytes(record.Id));
-        }
+        yield return new(record.Trash is null ? GetRecordKey(record.Id) : "trash/" + record.Id, record.ToByteArray());
 
         foreach (SnapshotRecord snapshot in snapshots)
         {
             yield return new(GetSnapshotKey(record.Id, snapshot.Snapshot), snapshot.ToByteArray());
-            if (snapshot.Name.Length > 0)
-            {
-                yield return new($"snapshot-name/{record.Id}/{snapshot.Name}", Encoding.UTF8.GetBytes(FormatSnapshotId(snapshot.Snapshot)));
-            }
         }
     }
 
@@ -87,11 +65,6 @@ public static class VolumeDirectory
             if (volumes.TryGetValue(id, out VolumeState? volume))
             {
                 volume.Snapshots.Add(snapshot);
-                if (volume.Record.Job is { Kind: VolumeJobKind.Restore, UndoSnapshot: 0 } job
-                    && snapshot.Name.StartsWith(BeforeRestorePrefix, StringComparison.Ordinal))
-                {
-                    job.UndoSnapshot = snapshot.Snapshot;
-                }
             }
         }
 
@@ -101,10 +74,6 @@ public static class VolumeDirectory
     /// <summary>Returns the record of a volume about which only the ID is known.</summary>
     public static VolumeRecord CreateDamagedRecord(string id, string damage) =>
         new() { Id = id, Name = "damaged-" + id, Size = VolumeNames.BlockBytes, ObjectSize = 4 << 20, Damage = damage };
-
-    /// <summary>Whether the directory entry of a snapshot lists a clone, which proves that its creator could read the snapshot.</summary>
-    public static bool ListsChild(byte[]? snapshotEntry, long pool, string id) =>
-        TryParse(SnapshotRecord.Parser, snapshotEntry ?? [])?.Children.Any(c => c.Pool == pool && c.Id == id) == true;
 
     private static VolumeRecord DecodeRecord(long pool, string id, byte[] bytes)
     {
@@ -116,11 +85,15 @@ public static class VolumeDirectory
             return damaged;
         }
 
-        record!.Job ??= record.RestoringSnapshot > 0 ? new VolumeJob { Kind = VolumeJobKind.Restore, Snapshot = record.RestoringSnapshot }
-            : record.PreviousSize > record.Size ? new VolumeJob { Kind = VolumeJobKind.Shrink }
-            : null;
-        (record.RestoringSnapshot, record.PreviousSize) = (0, record.PreviousSize > record.Size ? record.PreviousSize : 0);
-        record.RequiredFeatures.Clear();
+        if (record!.PreviousSize > record.Size)
+        {
+            record.Job ??= new VolumeJob { Kind = VolumeJobKind.Shrink };
+        }
+        else
+        {
+            record.PreviousSize = 0;
+        }
+
         return record;
     }
 
@@ -143,8 +116,6 @@ public static class VolumeDirectory
             : record.Parent is { } parent && (!VolumeNames.IsValidId(parent.Id) || (parent.Pool, parent.Id) == (pool, id))
                 ? "the parent is invalid"
             : record.Job is { } job && !IsValidJob(job) ? "its unfinished operation is invalid"
-            : record.RequiredFeatures.Any(static f => f is not (ParentFeature or RestoreFeature or ImportFeature))
-                ? "it requires an unknown feature"
             : null;
     }
 

@@ -1,7 +1,5 @@
 using System.Collections.Immutable;
 using System.Runtime.InteropServices;
-using Cairn.Crush;
-using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 using Cairn.Monitor.State.Crashes;
@@ -72,11 +70,7 @@ internal sealed class Draft
 
     public Limits Limits { get; }
 
-    /// <summary>Creates a CRUSH map editor that honors the entry's feature level.</summary>
-    public CrushEditor CreateCrushEditor() =>
-        new(Map.Crush) { AddsBucketsToWeightSets = FeatureLevel >= Applying.FeatureGates.ValidatedEdits };
-
-    /// <summary>The feature level that applies to the entry. See <see cref="Applying.FeatureGates"/>.</summary>
+    /// <summary>The feature level that applies to the entry. See <see cref="Maps.FeatureLevel"/>.</summary>
     public uint FeatureLevel { get; }
 
     public ImmutableSortedDictionary<OsdId, OsdRecord> Osds { get; set; }

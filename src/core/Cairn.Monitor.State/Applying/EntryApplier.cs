@@ -4,6 +4,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Commands;
+using Cairn.Monitor.State.Conversion;
 using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.Daemons;
 using Cairn.Monitor.State.History;
@@ -25,15 +26,16 @@ internal static class EntryApplier
 {
     public static AppliedEntry Apply(MonitorState state, LogEntry entry)
     {
-        UnsupportedFeatureLevelException.ThrowIfNewer(entry.FeatureLevel, FeatureGates.Latest);
-        uint featureLevel = FeatureGates.GetEffectiveLevel(state.ActiveFeatureLevel, entry.FeatureLevel);
-        bool hasSeparateClock = featureLevel >= FeatureGates.LinearHistory;
-        long clock = Math.Max(state.ClockMs, hasSeparateClock ? entry.ClockMs : entry.StampUnixMs);
-        state = state with
+        // A new leader that has not applied the entire log may underestimate the current level, and write an entry at a lower one.
+        uint featureLevel = Math.Max(state.ActiveFeatureLevel, entry.FeatureLevel);
+        bool isProvisional = ProvisionalLevel.Matches(featureLevel, entry.ClockMs);
+        if (!isProvisional)
         {
-            ClockMs = clock, StampUnixMs = hasSeparateClock ? entry.StampUnixMs : clock,
-            ActiveFeatureLevel = Math.Max(state.ActiveFeatureLevel, featureLevel),
-        };
+            UnsupportedFeatureLevelException.ThrowIfUnknown(featureLevel);
+        }
+
+        long clock = Math.Max(state.ClockMs, entry.ClockMs);
+        state = state with { ClockMs = clock, StampUnixMs = isProvisional ? clock : entry.StampUnixMs, ActiveFeatureLevel = featureLevel };
         return state.Map is null
             ? ApplyToUninitializedState(state, entry, featureLevel)
             : ApplyChanges(state, state.Map, entry, featureLevel);
@@ -56,9 +58,9 @@ internal static class EntryApplier
             Epoch = new Epoch(1),
             ModifiedUnixMs = state.StampUnixMs,
             Crush = CrushMap.CreateDefault(),
-            Monitors = featureLevel >= FeatureGates.LinearHistory
-                ? MonitorMap.FromWire(entry.Changes[genesis].Genesis.Monitors)
-                : MonitorMap.None,
+            Monitors = featureLevel == ProvisionalLevel.Level
+                ? MonitorMap.None
+                : MonitorMap.FromWire(entry.Changes[genesis].Genesis.Monitors),
         };
         results[genesis] = ChangeResult.Ok("created the cluster") with { Epoch = 1 };
         StateEvent created = new(
@@ -72,13 +74,14 @@ internal static class EntryApplier
     private static AppliedEntry ApplyChanges(MonitorState state, OsdMap map, LogEntry entry, uint featureLevel)
     {
         Draft draft = new(state, map, entry.Limits ?? new Limits(), featureLevel);
+        bool isProvisional = featureLevel == ProvisionalLevel.Level;
         CommandResultCache resultCache = state.Commands;
         List<(Guid Id, int Index)> newCommands = [];
         ChangeResult[] results = new ChangeResult[entry.Changes.Count];
         for (int i = 0; i < results.Length; i++)
         {
             Change change = entry.Changes[i];
-            bool isDestructive = featureLevel >= FeatureGates.Administration
+            bool isDestructive = !isProvisional
                 && (change.HasCheckedRevision || (change.Command is { } command && SafetyPolicy.IsForced(command) is not null));
             results[i] = isDestructive && change.HasCheckedRevision && change.CheckedRevision != draft.SafetyRevision
                 ? ChangeResult.RetryLater(ErrorCode.ConcurrentChange, "another destructive change was applied after the safety check")
@@ -92,9 +95,13 @@ internal static class EntryApplier
         RedundantPgTempFinder pgTempCache = state.PgTempCache;
         if (!ReferenceEquals(next, map) && !next.Equals(map))
         {
-            next = MapCleaner.RemoveStaleEntries(map, next, featureLevel, ref pgTempCache) with { Epoch = draft.NextEpoch,
-                ModifiedUnixMs = draft.StampUnixMs };
-            next = featureLevel >= FeatureGates.LinearHistory ? next.AsSuccessorOf(map) : next;
+            next = MapCleaner.RemoveStaleEntries(map, next, ref pgTempCache);
+            next = next with { Epoch = draft.NextEpoch, ModifiedUnixMs = draft.StampUnixMs };
+            if (!isProvisional)
+            {
+                next = next.AsSuccessorOf(map);
+            }
+
             history = history.Append(map, next);
             MapEventWriter.Write(draft, map, next);
         }
@@ -133,6 +140,11 @@ internal static class EntryApplier
             Operations = draft.Operations,
             SafetyRevision = draft.SafetyRevision,
         };
+        if (isProvisional)
+        {
+            after = ProvisionalLevel.RemoveNewerRecords(after);
+        }
+
         return new AppliedEntry(after, results, draft.Events);
     }
 
@@ -209,13 +221,23 @@ internal static class EntryApplier
             return earlierResult;
         }
 
+        if (ProvisionalLevel.IsInEffect(draft))
+        {
+            return ProvisionalLevel.ApplyCommand(draft, command, reduced => Dispatch(draft, reduced, change.Sender));
+        }
+
+        return Dispatch(draft, command, change.Sender);
+    }
+
+    private static ChangeResult Dispatch(Draft draft, Command command, Sender? sender)
+    {
         OsdMap map = draft.Map;
         try
         {
-            string entity = change.Sender?.Entity ?? "";
+            string entity = sender?.Entity ?? "";
             ChangeResult result = command.Volume is not null
-                ? VolumeCommandHandler.Apply(draft, command, entity, change.Sender?.Salt ?? 0)
-                : PoolIdentityHandler.Validate(draft, command) ?? CatalogLoader.RefuseLegacyCommand(draft, command)
+                ? VolumeCommandHandler.Apply(draft, command, entity, sender?.Salt ?? 0)
+                : PoolIdentityHandler.Validate(draft, command) ?? CatalogLoader.RefuseCatalogBypass(draft, command)
                     ?? CommandDispatcher.Apply(draft, command, entity);
             OperationHandler.TrackCaRotation(draft, map.Revocations.TrustedCas, entity);
             return result;

@@ -17,7 +17,7 @@ public static class ExpensiveCommandFilter
     public static bool ReplaceRefusedCommands(LogEntry entry, IReadOnlyList<ChangeResult> trialResults)
     {
         bool hasAny = false;
-        for (int i = 0; i < trialResults.Count && entry.FeatureLevel >= FeatureGates.Operations; i++)
+        for (int i = 0; i < trialResults.Count; i++)
         {
             if (entry.Changes[i].Command is { } command && trialResults[i].Status != CommandStatus.Ok
                 && (trialResults[i].WasExpensive || command.CrushSetMap is not null))

@@ -11,7 +11,7 @@ namespace Cairn.Monitor.State.Applying;
 internal static class MapCleaner
 {
     /// <param name="temps">The pg_temp cache of an earlier map, which is replaced with that of this map.</param>
-    public static OsdMap RemoveStaleEntries(OsdMap before, OsdMap map, uint featureLevel, ref RedundantPgTempFinder temps)
+    public static OsdMap RemoveStaleEntries(OsdMap before, OsdMap map, ref RedundantPgTempFinder temps)
     {
         map = map with
         {
@@ -36,8 +36,7 @@ internal static class MapCleaner
         foreach ((PgId pg, ImmutableArray<OsdId> acting) in map.PgTemp)
         {
             // A pg_temp below min_size serves no clients, but its OSDs may be the only source for backfilling the up set.
-            int needed = featureLevel >= FeatureGates.SafePlacement ? 1 : Math.Max(1, map.Pools[pg.Pool].MinSize);
-            if (acting.Count(isUp) < needed)
+            if (!acting.Any(isUp))
             {
                 map = map with { PgTemp = map.PgTemp.Remove(pg) };
             }
@@ -56,7 +55,7 @@ internal static class MapCleaner
 
         foreach ((PgId pg, ImmutableArray<OsdId> osds) in map.PgUpmap)
         {
-            bool fits = featureLevel < FeatureGates.ValidatedEdits || osds.Length == map.Pools[pg.Pool].Size;
+            bool fits = osds.Length == map.Pools[pg.Pool].Size;
             if (!fits || osds.Any(o => map.GetOsd(o) is not { In: true }))
             {
                 map = map with { PgUpmap = map.PgUpmap.Remove(pg) };
@@ -72,9 +71,7 @@ internal static class MapCleaner
             }
         }
 
-        return featureLevel >= FeatureGates.SafePlacement
-            ? map with { PgUpmapItems = map.PgUpmapItems.RemoveRange(UpmapValidator.FindInvalid(before, map)) }
-            : map;
+        return map with { PgUpmapItems = map.PgUpmapItems.RemoveRange(UpmapValidator.FindInvalid(before, map)) };
     }
 
     private static bool PgExists(OsdMap map, PgId pg) => map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum;

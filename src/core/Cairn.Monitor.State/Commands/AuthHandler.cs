@@ -26,8 +26,7 @@ internal static partial class AuthHandler
             return refusal;
         }
 
-        if (draft.Map.Auth.ContainsKey(command.Entity)
-            || (command.Entity == ClientCaps.Administrator && draft.FeatureLevel >= FeatureGates.HostGrants))
+        if (draft.Map.Auth.ContainsKey(command.Entity) || command.Entity == ClientCaps.Administrator)
         {
             return ClientCaps.Get(draft.Map, command.Entity) == requested
                 ? ChangeResult.Ok($"{command.Entity} already exists")
@@ -40,8 +39,7 @@ internal static partial class AuthHandler
 
     public static ChangeResult SetCaps(Draft draft, AuthCaps command)
     {
-        if (command.Expected is not null && draft.FeatureLevel >= FeatureGates.WebConsole
-            && ReadCaps(command.Expected) != draft.Map.Auth.GetValueOrDefault(command.Entity))
+        if (command.Expected is not null && ReadCaps(command.Expected) != draft.Map.Auth.GetValueOrDefault(command.Entity))
         {
             return ChangeResult.Invalid(ErrorCode.ConcurrentChange, "the client's capabilities have just changed");
         }
@@ -56,13 +54,7 @@ internal static partial class AuthHandler
 
     public static ChangeResult GrantHosts(Draft draft, HostGrant command)
     {
-        if (draft.FeatureLevel < FeatureGates.HostGrants)
-        {
-            return ChangeResult.Invalid(
-                ErrorCode.UpgradeRequired, "a monitor is running an older release; finish the upgrade first (see 'cairn versions')");
-        }
-
-        if (command.Pools.FirstOrDefault(pool => !PoolCreateHandler.IsValidName(pool, draft.FeatureLevel)) is { } invalid)
+        if (command.Pools.FirstOrDefault(pool => !PoolCreateHandler.IsValidName(pool)) is { } invalid)
         {
             return ChangeResult.Invalid(ErrorCode.InvalidName, $"invalid pool name '{invalid}'; specify each pool separately");
         }
@@ -117,14 +109,13 @@ internal static partial class AuthHandler
         }
 
         // The argument is not repeated in the message, because it may be a token.
-        if (draft.FeatureLevel >= FeatureGates.Administration && !ClientNamePattern().IsMatch(command.Entity))
+        if (!ClientNamePattern().IsMatch(command.Entity))
         {
             return ChangeResult.Invalid(
                 ErrorCode.InvalidName, "invalid client name: expected client.NAME; to revoke a token, see 'cairn auth revoke --help'");
         }
 
-        if (draft.FeatureLevel >= FeatureGates.Administration && !command.Confirm
-            && OpenVolumeGuard.List(draft, (client, _) => client == command.Entity) is { } open)
+        if (!command.Confirm && OpenVolumeGuard.List(draft, (client, _) => client == command.Entity) is { } open)
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
@@ -140,8 +131,8 @@ internal static partial class AuthHandler
         }
 
         bool found = draft.Map.Auth.ContainsKey(command.Entity);
-        ChangeResult unpublished = draft.FeatureLevel < FeatureGates.HostGrants ? ChangeResult.Ok("")
-            : CatalogEditor.Run(draft, ClientCaps.Administrator, e => VolumePublishHandler.UnpublishAll(e, command.Entity));
+        ChangeResult unpublished =
+            CatalogEditor.Run(draft, ClientCaps.Administrator, e => VolumePublishHandler.UnpublishAll(e, command.Entity));
         if (unpublished.Status != CommandStatus.Ok)
         {
             return unpublished;
@@ -150,9 +141,8 @@ internal static partial class AuthHandler
         draft.Map = draft.Map with { Auth = draft.Map.Auth.Remove(command.Entity) };
 
         // Certificates and tokens can exist without capabilities, and would get those of a later client with this name.
-        string note = found || draft.FeatureLevel >= FeatureGates.HostGrants
-            ? unpublished.Message + KeyRevocationHandler.RevokeOnRemoval(draft, command.Entity)
-            : "";
+        KeyRevocationHandler.RevokeOnRemoval(draft, command.Entity);
+        string note = unpublished.Message;
         return ChangeResult.Ok(found ? $"removed {command.Entity}{note}" : $"{command.Entity} does not exist{note}");
     }
 
@@ -175,37 +165,9 @@ internal static partial class AuthHandler
             return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"invalid mon capabilities '{caps.Mon}': {error}");
         }
 
-        if (!OsdCaps.TryParse(caps.Osd, out OsdCaps osd, out error))
+        if (!OsdCaps.TryParse(caps.Osd, out _, out error))
         {
             return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"invalid osd capabilities '{caps.Osd}': {error}");
-        }
-
-        if (draft.FeatureLevel < FeatureGates.NamespaceWriters && (caps.Mon + caps.Osd).Contains("profile", StringComparison.Ordinal))
-        {
-            return ChangeResult.Invalid(
-                ErrorCode.UpgradeRequired,
-                "cannot use capability profiles: a monitor is running an older release that does not support them; "
-                + "finish the upgrade first (see 'cairn versions')");
-        }
-
-        if (draft.FeatureLevel < FeatureGates.Operations && mon.Has(Role.OsdHost))
-        {
-            return ChangeResult.Invalid(
-                ErrorCode.UpgradeRequired,
-                "cannot use profile osd-host: a monitor is running an older release that does not support it; "
-                + "finish the upgrade first (see 'cairn versions')");
-        }
-
-        if ((osd.HasRole || (draft.FeatureLevel < FeatureGates.Administration && mon.Has(~Role.OsdHost)))
-            && NamespaceValidator.CheckFeatureSupport(draft, FeatureGates.Administration, "roles", "deny the client all access") is { } old)
-        {
-            return ChangeResult.Invalid(ErrorCode.UpgradeRequired, old.Message);
-        }
-
-        if ((osd.IsVolumeHost || mon.Has(Role.VolumeHost | Role.VolumeHostIssuer))
-            && VolumePublishHandler.CheckFeatureSupport(draft) is { } unsupported)
-        {
-            return ChangeResult.Invalid(ErrorCode.UpgradeRequired, unsupported.Message);
         }
 
         return entity == ClientCaps.Administrator && !mon.Allows(Access.All)
@@ -229,7 +191,7 @@ internal static partial class AuthHandler
     private static ChangeResult? CheckHashes(Draft draft, string[] added)
     {
         ILookup<uint, string> hashes = added.ToLookup(ClientPermissions.GetEntityHash);
-        return draft.FeatureLevel >= FeatureGates.ObjectLeases && draft.Map.Auth.Keys.Concat(added).Append(ClientCaps.Administrator)
+        return draft.Map.Auth.Keys.Concat(added).Append(ClientCaps.Administrator)
             .SelectMany(other => hashes[ClientPermissions.GetEntityHash(other)].Where(name => name != other)).FirstOrDefault() is { } found
             ? ChangeResult.Refused(
                 ErrorCode.InvalidName, $"cannot add {found}: another client's name has the same hash; choose another name")

@@ -46,16 +46,14 @@ internal static partial class ClusterSettingsHandler
     {
         // OSDs match the name exactly, so any other form would silently block nothing. A caller that is fencing a client must get an error
         // instead.
-        if (draft.FeatureLevel >= FeatureGates.SafePlacement
-            ? !BlocklistEntryPattern().IsMatch(command.Entity)
-            : command.Entity.Length is 0 or > 200)
+        if (!BlocklistEntryPattern().IsMatch(command.Entity))
         {
             return ChangeResult.Invalid(
                 ErrorCode.InvalidName,
                 $"invalid client name '{command.Entity}': expected client.NAME, or client.NAME:NUMBER for a single instance");
         }
 
-        if (CheckDuration(draft, command.DurationMs) is { } tooLong)
+        if (CheckDuration(command.DurationMs) is { } tooLong)
         {
             return tooLong;
         }
@@ -83,7 +81,7 @@ internal static partial class ClusterSettingsHandler
             return ChangeResult.Invalid("specify the health check to mute, such as OSD_DOWN");
         }
 
-        if (CheckDuration(draft, command.DurationMs) is { } tooLong)
+        if (CheckDuration(command.DurationMs) is { } tooLong)
         {
             return tooLong;
         }
@@ -104,8 +102,8 @@ internal static partial class ClusterSettingsHandler
         return ChangeResult.Ok($"unmuted {command.Code}");
     }
 
-    private static ChangeResult? CheckDuration(Draft draft, ulong durationMs) =>
-        durationMs > MaxDurationMs && draft.FeatureLevel >= FeatureGates.HostGrants
+    private static ChangeResult? CheckDuration(ulong durationMs) =>
+        durationMs > MaxDurationMs
             ? ChangeResult.Invalid("the time to live must be at most 100 years")
             : null;
 

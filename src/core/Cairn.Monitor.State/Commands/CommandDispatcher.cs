@@ -35,7 +35,6 @@ internal static class CommandDispatcher
         Command.ActionOneofCase.PoolRename => PoolHandler.Rename(draft, command.PoolRename),
         Command.ActionOneofCase.PoolSet => PoolSetHandler.Set(draft, command.PoolSet),
 
-
         Command.ActionOneofCase.PgTempSet => PgOverrideHandler.SetPgTemp(draft, command.PgTempSet),
         Command.ActionOneofCase.PrimaryTempSet => PgOverrideHandler.SetPrimaryTemp(draft, command.PrimaryTempSet),
         Command.ActionOneofCase.UpmapSet => PgOverrideHandler.SetUpmap(draft, command.UpmapSet),
@@ -73,8 +72,6 @@ internal static class CommandDispatcher
 
         Command.ActionOneofCase.NamespaceAcquire => NamespaceLockHandler.Acquire(draft, command.NamespaceAcquire),
         Command.ActionOneofCase.NamespaceRelease => NamespaceLockHandler.Release(draft, command.NamespaceRelease),
-        Command.ActionOneofCase.NamespaceTrash => TrashHandler.MoveToTrash(draft, command.NamespaceTrash),
-        Command.ActionOneofCase.NamespaceRestore => TrashHandler.Restore(draft, command.NamespaceRestore),
         Command.ActionOneofCase.SnapshotCreate => SnapshotHandler.Create(draft, command.SnapshotCreate),
         Command.ActionOneofCase.SnapshotRemove => SnapshotHandler.Remove(draft, command.SnapshotRemove),
         Command.ActionOneofCase.SnapshotScheduleSet => SnapshotScheduleHandler.Set(draft, command.SnapshotScheduleSet),

@@ -19,7 +19,7 @@ internal static class CrushEditApplier
 
     public static ChangeResult Apply(Draft draft, bool force, string message, Action<CrushEditor> edit)
     {
-        CrushEditor editor = draft.CreateCrushEditor();
+        CrushEditor editor = new(draft.Map.Crush);
         edit(editor);
         return ValidateAndStore(draft, editor.ToMap(), force, message);
     }
@@ -29,15 +29,12 @@ internal static class CrushEditApplier
     /// </summary>
     public static ChangeResult ValidateAndStore(Draft draft, CrushMap crush, bool force, string message)
     {
-        if (draft.FeatureLevel >= FeatureGates.ValidatedEdits)
-        {
-            crush.Validate();
-        }
+        crush.Validate();
 
         ValidateNames(draft, crush);
         OsdMap next = draft.Map with { Crush = crush };
         long spent = 0;
-        foreach (Pool pool in force && draft.FeatureLevel < FeatureGates.Operations ? [] : draft.Map.Pools.Values)
+        foreach (Pool pool in draft.Map.Pools.Values)
         {
             // Too few replicas can be forced. Too much work cannot, because it would stall the monitors.
             if (CheckPlacement(draft, next, pool, ref spent) is { } reason && !force)
@@ -45,7 +42,7 @@ internal static class CrushEditApplier
                 return ChangeResult.Refused(ErrorCode.PlacementImpossible, reason) with { WasExpensive = spent > CrushMapper.MaxWork };
             }
 
-            if (spent > MaxWork && draft.FeatureLevel >= FeatureGates.Operations)
+            if (spent > MaxWork)
             {
                 string slow = $"the CRUSH rules take too long to evaluate (the limit was reached at pool '{pool.Name}')";
                 return ChangeResult.Refused(
@@ -66,8 +63,7 @@ internal static class CrushEditApplier
                 .Concat(map.Classes.Values).Concat(map.Types.Values)
                 .Where(static name => name.Length > MaxNameLength || name.EndsWith('\n'));
 
-        if (draft.FeatureLevel >= FeatureGates.HostGrants
-            && FindInvalidNames(crush).Except(FindInvalidNames(draft.Map.Crush)).FirstOrDefault() is { } invalid)
+        if (FindInvalidNames(crush).Except(FindInvalidNames(draft.Map.Crush)).FirstOrDefault() is { } invalid)
         {
             string start = invalid[..Math.Min(invalid.Length, 40)].TrimEnd();
             throw new CrushException(ErrorCode.InvalidName, $"invalid name '{start}...': use one line of up to {MaxNameLength} characters");
@@ -76,21 +72,21 @@ internal static class CrushEditApplier
 
     private static string? CheckPlacement(Draft draft, OsdMap after, Pool pool, ref long spent)
     {
-        int placeable = CountPlaceableReplicas(after, pool, draft.FeatureLevel, ref spent);
-        return placeable < pool.Size && placeable < CountPlaceableReplicas(draft.Map, pool, draft.FeatureLevel, ref spent)
+        int placeable = CountPlaceableReplicas(after, pool, ref spent);
+        return placeable < pool.Size && placeable < CountPlaceableReplicas(draft.Map, pool, ref spent)
             ? $"pool '{pool.Name}' has size {pool.Size}, but after this change its CRUSH rule would map only {placeable} replica(s); "
                 + "use --force to apply the change anyway"
             : null;
     }
 
-    private static int CountPlaceableReplicas(OsdMap map, Pool pool, uint featureLevel, ref long spent)
+    private static int CountPlaceableReplicas(OsdMap map, Pool pool, ref long spent)
     {
         if (!map.Crush.Rules.TryGetValue(pool.CrushRule, out CrushRule? rule))
         {
             return 0;
         }
 
-        int placeable = PoolLimits.CountPlaceableReplicas(map, rule, pool.Size, featureLevel, pool.Id, out long work);
+        int placeable = PoolLimits.CountPlaceableReplicas(map, rule, pool.Size, pool.Id, out long work);
         spent += work;
         return placeable;
     }

@@ -38,10 +38,7 @@ internal static class CrushHandler
         {
             CrushLocation[] location = ReadLocation(command.Location);
             editor.Move(command.Item, location);
-            if (draft.FeatureLevel >= FeatureGates.SafePlacement)
-            {
-                VerifyItemLocation(editor.ToMap().Tree, command.Item, location);
-            }
+            VerifyItemLocation(editor.ToMap().Tree, command.Item, location);
         });
 
     public static ChangeResult Link(Draft draft, CrushLink command) =>
@@ -65,7 +62,7 @@ internal static class CrushHandler
 
     public static ChangeResult Reweight(Draft draft, CrushReweight command) =>
         !IsValidWeight(command.Weight) ? CreateWeightError()
-        : draft.FeatureLevel >= FeatureGates.PreservedWeights && draft.Map.Crush.Tree.FindItem(command.Item) < 0
+        : draft.Map.Crush.Tree.FindItem(command.Item) < 0
             ? ChangeResult.Refused(
                 ErrorCode.InvalidArgument,
                 $"cannot reweight '{command.Item}': it is a bucket, so its weight is the sum of its items' weights; "
@@ -108,8 +105,7 @@ internal static class CrushHandler
                 : ChangeResult.Ok($"the bucket has already been renamed to '{command.NewName}'");
         }
 
-        if (draft.FeatureLevel >= FeatureGates.ValidatedEdits
-            && draft.Map.Crush.Tree.IsShadow(draft.Map.Crush.Tree.FindItem(command.Bucket)!.Value))
+        if (draft.Map.Crush.Tree.IsShadow(draft.Map.Crush.Tree.FindItem(command.Bucket)!.Value))
         {
             return ChangeResult.Refused(
                 ErrorCode.InvalidArgument,

@@ -12,7 +12,6 @@ internal static class CrushSetMapHandler
 {
     private const int MaxTries = 1000;
     private const int TrialReplicas = 3;
-    private const uint LegacyMaxWeight = CrushText.MaxPacificDeviceWeight << 16;
     private const int MaxTextLength = 16 << 20;
 
     /// <summary>The maximum number of steps in a rule. Real rules have three to ten.</summary>
@@ -37,13 +36,6 @@ internal static class CrushSetMapHandler
             return ChangeResult.Invalid(exception.Code, $"cannot parse the CRUSH map: {exception.Message}");
         }
 
-        bool hasLargeDevices = crush.Buckets.Values.Any(static b => b.Items.Any(static i => i.Id >= 0 && i.Weight > LegacyMaxWeight));
-        if (draft.FeatureLevel < FeatureGates.LinearHistory && hasLargeDevices)
-        {
-            return ChangeResult.Invalid(
-                ErrorCode.CrushMapInvalid, $"invalid CRUSH map: device weights must not exceed {CrushText.MaxPacificDeviceWeight}");
-        }
-
         if (GetMaxTries(crush) is > MaxTries and int tries)
         {
             return ChangeResult.Invalid(
@@ -51,7 +43,7 @@ internal static class CrushSetMapHandler
                 $"the CRUSH map specifies {tries} tries, which exceeds the limit of {MaxTries}");
         }
 
-        if (draft.FeatureLevel >= FeatureGates.LinearHistory && ValidateRuleCost(crush) is { } slow)
+        if (ValidateRuleCost(crush) is { } slow)
         {
             return ChangeResult.Invalid(ErrorCode.CrushMapTooComplex, slow);
         }

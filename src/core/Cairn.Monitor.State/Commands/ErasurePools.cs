@@ -24,19 +24,29 @@ internal static class ErasurePools
     public static string GetRuleName(PoolCreate command) =>
         command.CrushRule.Length > 0 ? command.CrushRule : $"erasure-{GetDomain(command)}";
 
-    public static ChangeResult? CheckProfile(Draft draft, PoolCreate command) =>
-        command.DataShards is < MinDataShards or > MaxDataShards || command.Size - command.DataShards is < 1 or > MaxParityShards
-            ? ChangeResult.Invalid(
-                $"invalid profile {command.DataShards}+{command.Size - command.DataShards}: "
-                + $"use {MinDataShards} to {MaxDataShards} data shards "
-                + $"and 1 to {MaxParityShards} parity shards")
-        : GetUnitBytes(command) is var unit
-            && (!BitOperations.IsPow2(unit) || unit > MaxUnitBytes || (unit < MinUnitBytes && !command.Force))
-            ? ChangeResult.Invalid("the stripe unit must be a power of two from 4 KiB to 1 MiB")
-        : command is { CrushRule.Length: > 0, FailureDomain.Length: > 0 }
-            ? ChangeResult.Invalid("specify either a CRUSH rule or a failure domain")
-        : NamespaceValidator.CheckFeatureSupport(
-            draft, FeatureGates.ErasureCoding, "erasure-coded pools", "store replicas instead of shards");
+    public static ChangeResult? CheckProfile(PoolCreate command)
+    {
+        long parityShards = command.Size - command.DataShards;
+        if (command.DataShards is < MinDataShards or > MaxDataShards || parityShards is < 1 or > MaxParityShards)
+        {
+            return ChangeResult.Invalid(
+                $"invalid profile {command.DataShards}+{parityShards}: use {MinDataShards} to {MaxDataShards} data shards "
+                + $"and 1 to {MaxParityShards} parity shards");
+        }
+
+        int unit = GetUnitBytes(command);
+        if (!BitOperations.IsPow2(unit) || unit > MaxUnitBytes || (unit < MinUnitBytes && !command.Force))
+        {
+            return ChangeResult.Invalid("the stripe unit must be a power of two from 4 KiB to 1 MiB");
+        }
+
+        if (command.CrushRule.Length > 0 && command.FailureDomain.Length > 0)
+        {
+            return ChangeResult.Invalid("specify either a CRUSH rule or a failure domain");
+        }
+
+        return null;
+    }
 
     /// <summary>A replicated rule shifts the later OSDs when one fails, so all of their shards would have to move.</summary>
     public static ChangeResult? CheckRule(CrushRule rule) => rule.Type == CrushRuleType.Erasure
@@ -50,7 +60,7 @@ internal static class ErasurePools
             return draft.Map.Crush;
         }
 
-        CrushEditor editor = draft.CreateCrushEditor();
+        CrushEditor editor = new(draft.Map.Crush);
         editor.Rules.CreateErasure(GetRuleName(command), "default", GetDomain(command));
         return editor.ToMap();
     }

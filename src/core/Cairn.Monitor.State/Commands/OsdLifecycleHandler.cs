@@ -38,7 +38,7 @@ internal static class OsdLifecycleHandler
             return ChangeResult.Invalid($"OSD ID must be between 0 and {MaxOsds - 1}");
         }
 
-        if (draft.FeatureLevel >= FeatureGates.Administration && map.GetOsd(new OsdId(id)) is null or { Destroyed: true })
+        if (map.GetOsd(new OsdId(id)) is null or { Destroyed: true })
         {
             draft.SetOsdRecord(new OsdId(id), draft.GetOsdRecord(new OsdId(id)) with { CreatedBy = command.CreatedBy });
         }
@@ -68,9 +68,8 @@ internal static class OsdLifecycleHandler
 
         OsdState state = draft.Map.GetOsd(osd)!;
         draft.SetOsd(osd, state with { Destroyed = true, New = true });
-        return ChangeResult.Ok(
-            $"destroyed {osd}; its ID and CRUSH location are reserved for a replacement "
-            + $"disk{KeyRevocationHandler.RevokeOnRemoval(draft, osd.ToString())}");
+        KeyRevocationHandler.RevokeOnRemoval(draft, osd.ToString());
+        return ChangeResult.Ok($"destroyed {osd}; its ID and CRUSH location are reserved for a replacement disk");
     }
 
     public static ChangeResult MarkLost(Draft draft, OsdLost command)
@@ -109,20 +108,19 @@ internal static class OsdLifecycleHandler
 
         if (draft.Map.Crush.Tree.FindItem($"osd.{osd.Value}") is not null)
         {
-            CrushEditor editor = draft.CreateCrushEditor();
+            CrushEditor editor = new(draft.Map.Crush);
             editor.Remove($"osd.{osd.Value}");
             draft.Map = draft.Map with { Crush = editor.ToMap() };
         }
 
         draft.SetOsd(osd, null);
         draft.Osds = draft.Osds.Remove(osd);
-        if (draft.FeatureLevel >= FeatureGates.Operations)
-        {
-            // The next OSD with this ID may be on another host and must not inherit this one's CRUSH location.
-            draft.Config = draft.Config.RemoveRange(draft.Config.Keys.Where(key => key.Section == osd.ToString()));
-        }
 
-        return ChangeResult.Ok($"removed {osd}{KeyRevocationHandler.RevokeOnRemoval(draft, osd.ToString())}");
+        // The next OSD with this ID may be on another host and must not inherit this one's CRUSH location.
+        draft.Config = draft.Config.RemoveRange(draft.Config.Keys.Where(key => key.Section == osd.ToString()));
+
+        KeyRevocationHandler.RevokeOnRemoval(draft, osd.ToString());
+        return ChangeResult.Ok($"removed {osd}");
     }
 
     private static ChangeResult? CheckPreconditions(Draft draft, OsdId osd, bool confirmed, string consequence) =>

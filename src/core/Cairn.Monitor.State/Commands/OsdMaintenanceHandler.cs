@@ -44,14 +44,6 @@ internal static class OsdMaintenanceHandler
 
     private static ChangeResult? Validate(Draft draft, OsdMaintenance command)
     {
-        if (draft.FeatureLevel < FeatureGates.Operations)
-        {
-            return ChangeResult.Refused(
-                ErrorCode.UpgradeRequired,
-                "cannot set noout or maintenance mode on individual OSDs: a monitor is running an older release that supports only the "
-                + "cluster-wide noout flag; use 'cairn osd set noout'");
-        }
-
         if (command.Osds.Count == 0)
         {
             return ChangeResult.Invalid("specify at least one OSD");

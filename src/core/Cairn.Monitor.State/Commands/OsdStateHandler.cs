@@ -12,10 +12,9 @@ internal static class OsdStateHandler
 {
     public static ChangeResult MarkIn(Draft draft, OsdIn command) => ApplyToEach(draft, command.Osds, "in", (osd, state) =>
     {
-        bool preservesWeight = draft.FeatureLevel >= FeatureGates.PreservedWeights;
-        if (!preservesWeight || !state.In)
+        if (!state.In)
         {
-            uint previousWeight = preservesWeight ? draft.GetOsdRecord(osd).WeightBeforeOut : 0;
+            uint previousWeight = draft.GetOsdRecord(osd).WeightBeforeOut;
             draft.SetOsd(osd, state with { Weight = previousWeight > 0 ? previousWeight : OsdState.FullWeight, AutoOut = false });
             if (previousWeight > 0)
             {
@@ -26,7 +25,7 @@ internal static class OsdStateHandler
 
     public static ChangeResult MarkOut(Draft draft, OsdOut command) => ApplyToEach(draft, command.Osds, "out", (osd, state) =>
     {
-        if (draft.FeatureLevel >= FeatureGates.PreservedWeights && state.In)
+        if (state.In)
         {
             draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { WeightBeforeOut = state.Weight });
         }
@@ -40,7 +39,7 @@ internal static class OsdStateHandler
         if (state.Up)
         {
             OsdDownHandler.MarkDown(draft, osd, state, DownCause.Stopped, "by an administrator");
-            draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { DownByCommand = draft.FeatureLevel >= FeatureGates.HostGrants });
+            draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { DownByCommand = true });
         }
     });
 

@@ -45,8 +45,7 @@ internal static class PgOverrideHandler
     {
         ImmutableArray<OsdId> osds = ToOsdIds(command.Osds);
         string? error = osds.IsEmpty ? "specify at least one OSD"
-            : draft.FeatureLevel >= FeatureGates.ValidatedEdits
-                && osds.Length != pool.Size ? $"pool '{pool.Name}' has size {pool.Size}, but {osds.Length} OSD(s) were specified"
+            : osds.Length != pool.Size ? $"pool '{pool.Name}' has size {pool.Size}, but {osds.Length} OSD(s) were specified"
             : ValidateOsds(draft, pool, osds, mustBeIn: true);
         if (error is not null)
         {
@@ -104,9 +103,9 @@ internal static class PgOverrideHandler
     }
 
     private static string? ValidateOsds(Draft draft, Pool pool, ImmutableArray<OsdId> osds, bool mustBeIn) =>
-        draft.FeatureLevel >= FeatureGates.ValidatedEdits
-            && osds.Any(o => draft.Map.GetOsd(o) is null) ? $"osd.{osds.First(o => draft.Map.GetOsd(o) is null).Value} does not exist"
-        : ValidateOsds(draft.Map, pool, osds, mustBeIn);
+        osds.Any(o => draft.Map.GetOsd(o) is null)
+            ? $"osd.{osds.First(o => draft.Map.GetOsd(o) is null).Value} does not exist"
+            : ValidateOsds(draft.Map, pool, osds, mustBeIn);
 
     private static string? ValidateOsds(OsdMap map, Pool pool, ImmutableArray<OsdId> osds, bool mustBeIn) =>
         osds.Length > pool.Size ? $"pool '{pool.Name}' has size {pool.Size}, but {osds.Length} OSD(s) were specified"

@@ -14,7 +14,7 @@ internal static class PoolCreateHandler
     public static ChangeResult Create(Draft draft, PoolCreate command, ByteString commandId)
     {
         OsdMap map = draft.Map;
-        if (!IsValidName(command.Name, draft.FeatureLevel))
+        if (!IsValidName(command.Name))
         {
             return ChangeResult.Invalid(
                 ErrorCode.InvalidName,
@@ -27,19 +27,19 @@ internal static class PoolCreateHandler
             return ChangeResult.Exists(ErrorCode.PoolExists, $"pool '{command.Name}' already exists");
         }
 
-        bool isErasure = command.Kind == PoolKind.Erasure && draft.FeatureLevel >= FeatureGates.ErasureCoding;
+        bool isErasure = command.Kind == PoolKind.Erasure;
         if (command.Kind != PoolKind.Replicated && !isErasure)
         {
-            return ChangeResult.Invalid(ErrorCode.NotSupported, "erasure-coded pools are not supported until all monitors are upgraded");
+            return ChangeResult.Invalid(ErrorCode.NotSupported, $"unknown pool type {command.Kind}");
         }
 
-        return (isErasure ? ErasurePools.CheckProfile(draft, command) : null) ?? AddPool(draft, command, commandId, isErasure);
+        return (isErasure ? ErasurePools.CheckProfile(command) : null) ?? AddPool(draft, command, commandId, isErasure);
     }
 
     /// <remarks>A pool name becomes a path component, for example in the links to attached volumes.</remarks>
-    public static bool IsValidName(string name, uint featureLevel) =>
+    public static bool IsValidName(string name) =>
         name.Length is > 0 and <= MaxNameLength && name[0] != '-'
-            && (name is not ("." or "..") || featureLevel < FeatureGates.VolumeCatalog)
+            && name is not ("." or "..")
             && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-');
 
     public static CrushRule? FindRule(OsdMap map, string name) => name.Length == 0
@@ -98,7 +98,7 @@ internal static class PoolCreateHandler
             CreatedIn = draft.NextEpoch,
             LastChange = draft.NextEpoch,
         };
-        if (command.Autoscale && draft.FeatureLevel >= FeatureGates.Operations)
+        if (command.Autoscale)
         {
             pool = PoolOptions.WithAutoscale(pool, isOn: true);
         }

@@ -17,7 +17,7 @@ internal static class PoolHandler
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Name}' does not exist");
         }
 
-        if (PoolIdentityHandler.ValidateName(draft, pool, command.HasExpectedId ? command.ExpectedId : null) is { } renamed)
+        if (PoolIdentityHandler.ValidateName(pool, command.HasExpectedId ? command.ExpectedId : null) is { } renamed)
         {
             return renamed;
         }
@@ -43,12 +43,9 @@ internal static class PoolHandler
         }
 
         draft.Map = draft.Map with { Pools = draft.Map.Pools.Remove(pool.Id), PoolIdentities = draft.Map.PoolIdentities.Remove(pool.Id) };
-        if (draft.FeatureLevel >= FeatureGates.LinearHistory)
-        {
-            draft.Map = draft.Map with { RemovedPools = draft.Map.RemovedPools.Add(pool.Id) };
-        }
+        draft.Map = draft.Map with { RemovedPools = draft.Map.RemovedPools.Add(pool.Id) };
 
-        CrushEditor editor = draft.CreateCrushEditor();
+        CrushEditor editor = new(draft.Map.Crush);
         if (editor.WeightSets.Remove(pool.Id))
         {
             draft.Map = draft.Map with { Crush = editor.ToMap() };
@@ -64,7 +61,7 @@ internal static class PoolHandler
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Name}' does not exist");
         }
 
-        if (!PoolCreateHandler.IsValidName(command.NewName, draft.FeatureLevel))
+        if (!PoolCreateHandler.IsValidName(command.NewName))
         {
             return ChangeResult.Invalid(ErrorCode.InvalidName, $"invalid pool name '{command.NewName}'");
         }

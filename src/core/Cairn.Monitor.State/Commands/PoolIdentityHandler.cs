@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using System.IO.Hashing;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
@@ -11,18 +10,12 @@ namespace Cairn.Monitor.State.Commands;
 /// <summary>Assigns and checks <see cref="OsdMap.PoolIdentities"/>.</summary>
 internal static class PoolIdentityHandler
 {
-    /// <summary>
-    /// Gives a new pool its identity, unless an OSD runs an older release. That OSD would store the maps without it, and the monitors could
-    /// not be rebuilt from them.
-    /// </summary>
+    /// <summary>Gives a new pool its identity.</summary>
     /// <param name="commandId">The ID of the command that creates the pool. It is random, and the same on every monitor.</param>
     public static void Assign(Draft draft, long pool, ByteString commandId)
     {
-        if (NamespaceValidator.CheckFeatureSupport(draft, FeatureGates.VolumeCatalog, "pool identities", "store them") is null)
-        {
-            ulong identity = Math.Max(XxHash3.HashToUInt64(commandId.Span), 1);
-            draft.Map = draft.Map with { PoolIdentities = draft.Map.PoolIdentities.SetItem(pool, identity) };
-        }
+        ulong identity = Math.Max(XxHash3.HashToUInt64(commandId.Span), 1);
+        draft.Map = draft.Map with { PoolIdentities = draft.Map.PoolIdentities.SetItem(pool, identity) };
     }
 
     /// <summary>Rejects a command that is meant for another pool with the same ID.</summary>
@@ -31,27 +24,16 @@ internal static class PoolIdentityHandler
         IEnumerable<NamespaceName?> names = command.SnapshotCreate is { } create
             ? create.Namespaces.AsEnumerable<NamespaceName?>()
             : [command.SnapshotRemove?.Namespace, command.SnapshotScheduleSet?.Namespace, command.SnapshotDetach?.Namespace];
-        return draft.FeatureLevel >= FeatureGates.VolumeCatalog
-            && names.FirstOrDefault(n => n is { HasPoolIdentity: true } && n.PoolIdentity != draft.Map.GetPoolIdentity(n.Pool)) is { } stale
+        NamespaceName? stale =
+            names.FirstOrDefault(n => n is { HasPoolIdentity: true } && n.PoolIdentity != draft.Map.GetPoolIdentity(n.Pool));
+        return stale is not null
             ? ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool {stale.Pool} does not exist")
             : null;
     }
 
     /// <summary>Rejects a command that is meant for another pool with the same name.</summary>
-    public static ChangeResult? ValidateName(Draft draft, Pool pool, long? expectedId) =>
-        draft.FeatureLevel >= FeatureGates.PoolPreconditions && (expectedId ?? pool.Id) != pool.Id
+    public static ChangeResult? ValidateName(Pool pool, long? expectedId) =>
+        (expectedId ?? pool.Id) != pool.Id
             ? ChangeResult.Refused(ErrorCode.ConcurrentChange, $"the name '{pool.Name}' now refers to another pool, so nothing was changed")
             : null;
-
-    /// <summary>
-    /// Forces the identities into the next incremental when an OSD first boots with a release that checks them. Its previous release may
-    /// have stored maps without them.
-    /// </summary>
-    public static void Resend(Draft draft, OsdRecord before)
-    {
-        if (!draft.Map.PoolIdentities.IsEmpty && before.FeatureLevel < FeatureGates.VolumeCatalog)
-        {
-            draft.Map = draft.Map with { PoolIdentities = ImmutableSortedDictionary.CreateRange(draft.Map.PoolIdentities.ToArray()) };
-        }
-    }
 }

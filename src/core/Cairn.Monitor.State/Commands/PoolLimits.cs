@@ -30,7 +30,7 @@ internal static class PoolLimits
         Draft draft, string name, int size, uint pgNum, CrushRule rule, long replaced = -1, OsdMap? map = null, int dataShards = 0)
     {
         map ??= draft.Map;
-        int placeable = CountPlaceableReplicas(map, rule, size, draft.FeatureLevel, ChooseArgs.DefaultSet, out _);
+        int placeable = CountPlaceableReplicas(map, rule, size, ChooseArgs.DefaultSet, out _);
         if (placeable < size)
         {
             return dataShards > 0
@@ -50,10 +50,9 @@ internal static class PoolLimits
     /// Returns the number of replicas that the rule can place if every existing OSD were up and in. Failures are temporary, so only the
     /// hierarchy matters.
     /// </summary>
-    /// <param name="featureLevel">The entry's feature level. Newer levels abandon a CRUSH rule that takes too long.</param>
     /// <param name="weightSet">The ID of the pool, whose weight set is used if it has one.</param>
     /// <param name="spent">The number of items that CRUSH examined.</param>
-    public static int CountPlaceableReplicas(OsdMap map, CrushRule rule, int wanted, uint featureLevel, long weightSet, out long spent)
+    public static int CountPlaceableReplicas(OsdMap map, CrushRule rule, int wanted, long weightSet, out long spent)
     {
         // CRUSH may fail for a single input when placement is difficult, but this many inputs do not all fail by chance.
         const int Inputs = 64;
@@ -66,7 +65,7 @@ internal static class PoolLimits
         int best = 0;
         spent = 0;
         int[] found = new int[wanted];
-        for (uint x = 0; x < Inputs && best < wanted && (spent < CrushMapper.MaxWork || featureLevel < FeatureGates.LinearHistory); x++)
+        for (uint x = 0; x < Inputs && best < wanted && spent < CrushMapper.MaxWork; x++)
         {
             int count = map.Crush.Mapper.Map(rule.Id, x, found, weights, weightSet, tries: default, out int work);
             spent += work;

@@ -20,7 +20,7 @@ internal static class PoolSetHandler
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Pool}' does not exist");
         }
 
-        if (PoolIdentityHandler.ValidateName(draft, pool, command.HasExpectedId ? command.ExpectedId : null) is { } renamed)
+        if (PoolIdentityHandler.ValidateName(pool, command.HasExpectedId ? command.ExpectedId : null) is { } renamed)
         {
             return renamed;
         }
@@ -37,7 +37,7 @@ internal static class PoolSetHandler
         }
 
         // A typo must not look like a setting that took effect.
-        string suffix = changed.Options.ContainsKey(command.Variable) && PoolOptions.Find(command.Variable, draft.FeatureLevel) is null
+        string suffix = changed.Options.ContainsKey(command.Variable) && PoolOptions.Find(command.Variable) is null
             ? " (unknown option; stored, but ignored)"
             : command.Variable == "pg_num" && PoolOptions.IsAutoscaled(pool) && !PoolOptions.IsAutoscaled(changed)
             ? $" and disabled autoscaling; re-enable it with 'cairn pool set {pool.Name} pg_autoscale_mode on'"
@@ -53,12 +53,12 @@ internal static class PoolSetHandler
         "size" => SetSize(draft, pool, command),
         "min_size" => SetMinSize(pool, command),
         "pg_num" => SetPgNum(draft, pool, command),
-        "pgp_num" => SetPgpNum(draft, pool, command),
+        "pgp_num" => SetPgpNum(pool, command),
         "crush_rule" => SetCrushRule(draft, pool, command),
-        "pg_autoscale_mode" when draft.FeatureLevel >= FeatureGates.Operations => command.Value is "on" or "off"
+        "pg_autoscale_mode" => command.Value is "on" or "off"
             ? (PoolOptions.WithAutoscale(pool, command.Value == "on"), null)
             : CreateValueError(command, "on or off"),
-        _ => PoolOptions.Find(command.Variable, draft.FeatureLevel) is { } poolOption
+        _ => PoolOptions.Find(command.Variable) is { } poolOption
             ? SetOption(pool, command, poolOption)
             : SetCustomOption(pool, command),
     };
@@ -132,17 +132,14 @@ internal static class PoolSetHandler
                 $"cannot decrease pg_num below {pool.PgNum}: PG merging is not supported"));
         }
 
-        if (draft.FeatureLevel >= FeatureGates.Operations)
+        bool isManual = command.AutoscalerReason.Length == 0;
+        if (!isManual && !PoolOptions.IsAutoscaled(pool))
         {
-            bool isManual = command.AutoscalerReason.Length == 0;
-            if (!isManual && !PoolOptions.IsAutoscaled(pool))
-            {
-                return (null, ChangeResult.Refused(
-                    ErrorCode.ConcurrentChange, $"autoscaling is no longer enabled for pool '{pool.Name}'"));
-            }
-
-            pool = isManual ? PoolOptions.WithAutoscale(pool, isOn: false) : pool;
+            return (null, ChangeResult.Refused(
+                ErrorCode.ConcurrentChange, $"autoscaling is no longer enabled for pool '{pool.Name}'"));
         }
+
+        pool = isManual ? PoolOptions.WithAutoscale(pool, isOn: false) : pool;
 
         return PoolLimits.ValidatePlacement(
             draft, pool.Name, pool.Size, requested, draft.Map.Crush.Rules[pool.CrushRule], pool.Id) is { } tooLarge
@@ -151,10 +148,9 @@ internal static class PoolSetHandler
             : (pool with { PgNum = requested }, null);
     }
 
-    private static (Pool?, ChangeResult?) SetPgpNum(Draft draft, Pool pool, PoolSet command) =>
+    private static (Pool?, ChangeResult?) SetPgpNum(Pool pool, PoolSet command) =>
         !TryParseNumber(command.Value, out uint requested) ? CreateValueError(command, "a number of PGs")
         : PoolLimits.ValidatePgCounts(pool.PgNum, requested) is { } error ? (null, ChangeResult.Invalid(error))
-        : draft.FeatureLevel < FeatureGates.ValidatedEdits ? (pool with { PgpNum = requested }, null)
         : pool.Flags.HasFlag(PoolFlags.NoPgChange) ? (null, ChangeResult.Refused(
             ErrorCode.PoolProtected, $"cannot change pgp_num of pool '{pool.Name}': its nopgchange flag is set"))
         : requested < pool.PgpNum ? (null, ChangeResult.Refused(

@@ -7,27 +7,14 @@ namespace Cairn.Monitor.State.Crashes;
 /// <summary>Records the crashes that daemons report, and archives them when an administrator acknowledges them.</summary>
 internal static class CrashHandler
 {
-    private static ChangeResult Unsupported => ChangeResult.Refused(
-        ErrorCode.UpgradeRequired, "crash reports are not available: a monitor is running an older release that does not support them");
-
     public static ChangeResult Record(Draft draft, CrashReport report)
     {
-        if (draft.FeatureLevel < FeatureGates.ClusterLog)
-        {
-            return Unsupported;
-        }
-
         draft.Crashes = draft.Crashes.WithReport(report);
         return ChangeResult.Ok();
     }
 
     public static ChangeResult Archive(Draft draft, CrashArchive command)
     {
-        if (draft.FeatureLevel < FeatureGates.ClusterLog)
-        {
-            return Unsupported;
-        }
-
         if (command.Ids.FirstOrDefault(id => !draft.Crashes.Reports.Exists(r => r.Id == id)) is { } unknown)
         {
             return ChangeResult.NotFound(

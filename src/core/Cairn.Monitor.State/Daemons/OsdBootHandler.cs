@@ -50,10 +50,12 @@ internal static class OsdBootHandler
             return ChangeResult.RetryLater($"{osd} is still marked up; waiting for its previous instance to be marked down");
         }
 
-        if ((NamespaceValidator.GetBootRefusal(draft, osd, boot.FeatureLevel)
-            ?? KeyRevocationHandler.GetBootRefusal(draft, osd, boot.FeatureLevel)) is { } unsupported)
+        if (boot.FeatureLevel < draft.Map.RequiredOsdLevel)
         {
-            return ChangeResult.RetryLater(ErrorCode.UpgradeRequired, unsupported, afterMs: 1000);
+            return ChangeResult.RetryLater(
+                ErrorCode.UpgradeRequired,
+                $"{osd} supports feature level {boot.FeatureLevel}, but the cluster requires {draft.Map.RequiredOsdLevel}; upgrade it",
+                afterMs: 1000);
         }
 
         if (draft.Map.Revocations.GetRevocationMessage(osd.ToString(), boot.Generation) is { } revocation)
@@ -72,8 +74,6 @@ internal static class OsdBootHandler
             return ChangeResult.RetryLater($"{osd} is flapping, so its boot is delayed", record.BootDelayedUntilUnixMs - draft.ClockMs);
         }
 
-        KeyRevocationHandler.ResendRevocationList(draft, record);
-        PoolIdentityHandler.Resend(draft, record);
         MarkUp(draft, osd, state, record, boot);
         return ChangeResult.Ok($"{osd} is up") with { Epoch = draft.NextEpoch.Value };
     }
@@ -104,10 +104,10 @@ internal static class OsdBootHandler
             DownSinceUnixMs = 0,
             DownByCommand = false,
             BootDelayedUntilUnixMs = 0,
-            WeightBeforeOut = canMarkIn && (weight > 0 || draft.FeatureLevel < FeatureGates.PreservedWeights) ? 0 : record.WeightBeforeOut,
+            WeightBeforeOut = canMarkIn && weight > 0 ? 0 : record.WeightBeforeOut,
             Incarnation = boot.Incarnation,
-            Disk = draft.FeatureLevel >= FeatureGates.Administration ? boot.Disk : null,
-            FeatureLevel = draft.FeatureLevel >= FeatureGates.LinearHistory ? boot.FeatureLevel : 0,
+            Disk = boot.Disk,
+            FeatureLevel = boot.FeatureLevel,
         });
         draft.SetChangeReason(
             osd, state.New ? "first start" : record.Incarnation == boot.Incarnation ? "the daemon is still running" : "the daemon started");
@@ -124,7 +124,7 @@ internal static class OsdBootHandler
 
         try
         {
-            CrushEditor editor = draft.CreateCrushEditor();
+            CrushEditor editor = new(draft.Map.Crush);
             ImmutableArray<CrushLocation> before = draft.Map.Crush.Tree.GetLocation(osd.Value);
             bool moved = editor.CreateOrMoveDevice(
                 osd.Value, FixedPoint.From(boot.CrushWeight), [.. boot.Location.Select(l => new CrushLocation(l.Type, l.Name))]);

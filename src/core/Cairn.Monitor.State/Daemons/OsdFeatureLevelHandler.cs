@@ -5,10 +5,7 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Daemons;
 
-/// <summary>
-/// Records the feature level that a running OSD sent in its reports. It was not recorded at boot because some monitors still ran an older
-/// release.
-/// </summary>
+/// <summary>Records the feature levels that OSDs report, and raises the level that is required of them.</summary>
 internal static class OsdFeatureLevelHandler
 {
     public static ChangeResult Apply(Draft draft, OsdFeatureLevel report)

@@ -44,7 +44,7 @@ internal static class PgTempHandler
             draft.Map = map with { PgTemp = map.PgTemp.Remove(pg) };
         }
         else if (acting.All(o => !o.IsValid || map.IsUp(o)) && acting.Length <= pool.Size
-            && !(draft.FeatureLevel >= FeatureGates.SafePlacement && HasSamePgTemp(map, pg, acting)))
+            && !HasSamePgTemp(map, pg, acting))
         {
             draft.Map = map with { PgTemp = map.PgTemp.SetItem(pg, acting) };
         }

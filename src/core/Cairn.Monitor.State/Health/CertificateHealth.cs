@@ -90,7 +90,7 @@ internal static class CertificateHealth
         }
     }
 
-    // Older releases report no expiry time, which arrives as 0.
+    // An expiry time of 0 is unknown.
     private static void AddExpiryCheck(
         HealthCheckCollector checks,
         long nowUnixMs,

@@ -1,7 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Maps.Wire;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Secrets;
 
 namespace Cairn.Monitor.State.Health;
@@ -13,7 +12,7 @@ internal static class EncryptionHealth
     {
         (OsdMap map, EncryptionPolicy policy, SecretStore secrets) = (input.Map, input.Map.Encryption, input.State.Secrets);
         if ((policy.Mode == ConnectionMode.Unspecified ? input.ConfiguredMode : policy.Mode) == ConnectionMode.Crc
-            && input.State.ActiveFeatureLevel >= FeatureGates.Encryption && SpansHosts(map))
+            && SpansHosts(map))
         {
             checks.Add(
                 "NETWORK_UNENCRYPTED", HealthSeverity.HealthWarn, "data is sent between hosts without encryption", 1,

@@ -27,7 +27,7 @@ public static class HealthCodes
         "POOL_NEAR_MAP_LIMIT", "POOL_NO_REDUNDANCY", "RECENT_CRASH", "SLOW_OPS", "TOO_FEW_OSDS", "TOO_MANY_PGS", "TOO_MANY_SNAPSHOTS",
         "VOLUME_CATALOG_UNAVAILABLE", "VOLUME_DAMAGED", "VOLUME_IO_BLOCKED", "VOLUME_OPERATION_INTERRUPTED",
         "MON_CA_KEY_MISSING", "NETWORK_UNENCRYPTED", "OSD_KEY_ROTATION_PENDING", "OSD_UNENCRYPTED", "RECOVERY_KEY_UNCONFIRMED",
-        "CLIENT_NAME_COLLISION", "GATEWAY_ERROR", "BACKUP_FAILING", "BACKUP_SERVICE_DOWN",
+        "GATEWAY_ERROR", "BACKUP_FAILING", "BACKUP_SERVICE_DOWN",
     ];
 
     public static ImmutableSortedDictionary<string, HealthSeverity> All { get; } =
@@ -35,20 +35,5 @@ public static class HealthCodes
             .Concat(Warnings.Select(static code => KeyValuePair.Create(code, HealthSeverity.HealthWarn)))
             .ToImmutableSortedDictionary(StringComparer.Ordinal);
 
-    public static bool IsKnown(string code) =>
-        Normalize(code) is var name && (All.ContainsKey(name) || name == "CLIENT_CERTIFICATE_EXPIRING");
-
-    /// <summary>Maps the former name of a code, which a stored mute or an older monitor may use, to its current name.</summary>
-    public static string Normalize(string code) => code switch
-    {
-        "CA_CERTIFICATE_ENDS" => "CA_CERTIFICATE_EXPIRING",
-        "CA_CHANGE_UNFINISHED" => "CA_ROTATION_INCOMPLETE",
-        "CLIENT_CERTIFICATE_ENDS" => "CLIENT_CERTIFICATE_EXPIRING",
-        "CLIENTS_KEPT_OUT" => "CLIENT_CONNECTIONS_REJECTED",
-        "DAEMON_CERTIFICATE_ENDS" => "DAEMON_CERTIFICATE_EXPIRING",
-        "DAEMON_METRICS_CLOSED" => "DAEMON_METRICS_UNAVAILABLE",
-        "OSD_FOREIGN_HISTORY" => "OSD_DIVERGENT_HISTORY",
-        "SNAPSHOTS_MANY" => "TOO_MANY_SNAPSHOTS",
-        _ => code,
-    };
+    public static bool IsKnown(string code) => All.ContainsKey(code) || code == "CLIENT_CERTIFICATE_EXPIRING";
 }

@@ -25,7 +25,6 @@ public static class HealthEvaluator
         CertificateHealth.CheckClientCertificate(input, checks);
         EncryptionHealth.Check(input, checks);
         RejectedClientHealth.Check(input, checks);
-        ClientNameHealth.Check(input, checks);
         MetricsHealth.Check(input, checks);
         PoolHealth.Check(input, checks);
         SnapshotHealth.Check(input, checks);
@@ -37,7 +36,7 @@ public static class HealthEvaluator
         HealthReport report = new();
         foreach (HealthCheck check in checks.All.OrderByDescending(c => c.Severity).ThenBy(c => c.Code, StringComparer.Ordinal))
         {
-            check.Muted = input.State.Mutes.Keys.Any(code => HealthCodes.Normalize(code) == check.Code);
+            check.Muted = input.State.Mutes.ContainsKey(check.Code);
             report.Checks.Add(check);
             if (!check.Muted && check.Severity > report.Status)
             {

@@ -28,7 +28,7 @@ public sealed class HealthMuteTracker
         var cleared = ImmutableArray.CreateBuilder<string>();
         foreach (string code in state.Mutes.Where(m => !m.Value.Sticky).Select(m => m.Key))
         {
-            ulong count = report.Checks.FirstOrDefault(c => c.Code == HealthCodes.Normalize(code))?.Count ?? 0;
+            ulong count = report.Checks.FirstOrDefault(c => c.Code == code)?.Count ?? 0;
             if (count == 0 || count > _counts.GetValueOrDefault(code, count))
             {
                 cleared.Add(code);

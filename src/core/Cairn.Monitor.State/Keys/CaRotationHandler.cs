@@ -20,22 +20,10 @@ internal static class CaRotationHandler
                 $"an issuing CA is required, and its certificate must not be larger than {MaxCertificateBytes} bytes");
         }
 
-        if (KeyRevocationHandler.CheckFeatureSupport(draft) is { } refusal)
-        {
-            return refusal;
-        }
-
         TrustedCaList existing = draft.Map.Revocations.TrustedCas ?? new TrustedCaList();
         if (requested.Version != existing.Version + 1)
         {
             return ChangeResult.Refused(ErrorCode.ConcurrentChange, "the list of trusted CAs was changed concurrently by another client");
-        }
-
-        if (command.Abort && draft.FeatureLevel < FeatureGates.Administration)
-        {
-            return ChangeResult.Invalid(
-                ErrorCode.UpgradeRequired,
-                "cannot abort the CA rotation: a monitor is running an older release; finish the upgrade first (see 'cairn versions')");
         }
 
         (bool isNextStep, string message) = existing switch
@@ -64,7 +52,7 @@ internal static class CaRotationHandler
 
         bool IsLockedOut(CertificateRecord c) => c.IssuerKeyId != 0 && c.IssuerKeyId != command.CurrentKeyId
             && c.ExpiresUnixMs > draft.ClockMs && !draft.Map.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId);
-        if (draft.FeatureLevel >= FeatureGates.HostGrants && command is { Confirm: false, CurrentKeyId: not 0 }
+        if (command is { Confirm: false, CurrentKeyId: not 0 }
             && requested is { Next.IsEmpty: true, Previous.IsEmpty: true }
             && OpenVolumeGuard.List(draft, (client, _) => draft.Certificates.Of(client).Any(IsLockedOut)) is { } open)
         {

@@ -14,11 +14,8 @@ internal static class CertificateHandler
     public static ChangeResult Issue(Draft draft, AuthIssue command)
     {
         string entity = command.Certificate?.Entity ?? "";
-        ChangeResult? refusal = Validate(draft, entity) ?? CheckRoom(draft, entity, command.KeepExisting)
-            ?? (command.KeepExisting
-                ? null
-                : KeyRevocationHandler.CheckFeatureSupport(draft)
-                    ?? KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm));
+        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(entity) ?? CheckRoom(draft, entity, command.KeepExisting)
+            ?? (command.KeepExisting ? null : KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm));
         return refusal ?? ChangeResult.Ok($"issued a certificate for {entity}") with
         {
             Generation = Register(draft, entity, command.KeepExisting, command.Certificate),
@@ -26,12 +23,11 @@ internal static class CertificateHandler
     }
 
     /// <summary>Revokes the entity's other certificates unless they are kept, and records the new one.</summary>
-    /// <param name="certificate">Null if an older monitor issues it.</param>
     /// <returns>The generation of the new certificate.</returns>
     public static uint Register(Draft draft, string entity, bool keepsExisting, CertificateRecord? certificate)
     {
         uint generation = keepsExisting ? draft.Map.GetNextCertGeneration(entity) : KeyRevocationHandler.RevokeCertificates(draft, entity);
-        if (certificate is not null && draft.FeatureLevel >= FeatureGates.Administration)
+        if (certificate is not null)
         {
             draft.Certificates = draft.Certificates.With(
                 new CertificateRecord(certificate) { Entity = entity, Generation = generation }, draft.Map.Revocations);
@@ -43,13 +39,13 @@ internal static class CertificateHandler
     public static ChangeResult Renew(Draft draft, AuthRenew command)
     {
         CertificateRecord record = command.Certificate ?? new CertificateRecord();
-        ChangeResult? refusal = Validate(draft, record.Entity)
+        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(record.Entity)
             ?? (draft.Certificates.Find(record.Entity, record.KeyId) is null ? CheckRoom(draft, record.Entity, keepsExisting: true) : null);
         draft.Certificates = refusal is null ? draft.Certificates.With(record, draft.Map.Revocations) : draft.Certificates;
         return refusal ?? ChangeResult.Ok($"renewed a certificate for {record.Entity}");
     }
 
-    public static ChangeResult RevokeOne(Draft draft, AuthRevokeOne command) => Validate(draft, command.Entity)
+    public static ChangeResult RevokeOne(Draft draft, AuthRevokeOne command) => KeyRevocationHandler.ValidateEntityName(command.Entity)
         ?? (command.HasTokenId ? RevokeToken(draft, command.Entity, command.TokenId) : RevokeKey(draft, command));
 
     /// <summary>Returns the refusal if the monitors cannot list another certificate for the entity, or null.</summary>
@@ -91,9 +87,7 @@ internal static class CertificateHandler
                 ErrorCode.LimitExceeded,
                 $"the limit of {MaxRevokedKeys} individually revoked certificates has been reached; revoking all certificates of an "
                 + "entity frees its entries")
-            : NamespaceValidator.CheckFeatureSupport(
-                draft, FeatureGates.Administration, "revoking single certificates", "accept the revoked certificate")
-                ?? KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm);
+            : KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm);
         if (refusal is not null)
         {
             return refusal;
@@ -110,10 +104,4 @@ internal static class CertificateHandler
         };
         return ChangeResult.Ok($"revoked certificate {id} for {entity}");
     }
-
-    private static ChangeResult? Validate(Draft draft, string entity) => draft.FeatureLevel < FeatureGates.Administration
-        ? ChangeResult.Invalid(
-            ErrorCode.UpgradeRequired,
-            "a monitor is running an older release that does not list certificates; finish the upgrade first (see 'cairn versions')")
-        : KeyRevocationHandler.ValidateEntityName(entity);
 }

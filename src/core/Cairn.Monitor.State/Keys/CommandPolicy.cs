@@ -45,8 +45,7 @@ public static class CommandPolicy
             or Action.UpmapRemove or Action.UpmapItemsSet or Action.UpmapItemsRemove or Action.UpmapPlan => (Write, Role.Operator),
 
         Action.NamespaceAcquire or Action.NamespaceRelease => (Write, Role.PoolOwner | Role.VolumeHost),
-        Action.PoolSet or Action.Volume or Action.NamespaceTrash
-            or Action.NamespaceRestore or Action.SnapshotCreate or Action.SnapshotRemove or Action.SnapshotScheduleSet
+        Action.PoolSet or Action.Volume or Action.SnapshotCreate or Action.SnapshotRemove or Action.SnapshotScheduleSet
             or Action.SnapshotDetach => (Write, Role.PoolOwner),
 
         // These can destroy data, reduce its redundancy, or lock out clients.
@@ -110,7 +109,7 @@ public static class CommandPolicy
         };
         return command.OsdCreate is not null
             || (target is { } id && state.Map?.GetOsd(id) is { Destroyed: false } osd && osd.UpFrom < osd.CreatedIn
-                && (state.ActiveFeatureLevel < FeatureGates.Administration || state.GetOsdRecord(id).CreatedBy == client));
+                && state.GetOsdRecord(id).CreatedBy == client);
     }
 
     /// <summary>Whether the command adds the monitor that is named after the client, and an administrator has granted it a key.</summary>
@@ -146,8 +145,6 @@ public static class CommandPolicy
     {
         { NamespaceAcquire: { } target } => [(target.Pool, target.Namespace)],
         { NamespaceRelease: { } target } => [(target.Pool, target.Namespace)],
-        { NamespaceTrash: { } target } => [(target.Pool, target.Namespace)],
-        { NamespaceRestore: { } target } => [(target.Pool, target.Namespace)],
         { SnapshotCreate: { } create } => [.. create.Namespaces.Select(static n => (n.Pool, n.Namespace))],
         { SnapshotRemove.Namespace: { } target } => [(target.Pool, target.Namespace)],
         { SnapshotScheduleSet.Namespace: { } target } => [(target.Pool, target.Namespace)],

@@ -39,7 +39,7 @@ internal static class JoinTokenHandler
             return ChangeResult.Invalid($"a certificate can list at most {MaxHosts} hosts, and each must be a DNS name or an IP address");
         }
 
-        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(requested.Entity) ?? KeyRevocationHandler.CheckFeatureSupport(draft)
+        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(requested.Entity)
             ?? (requested.KeepExisting ? null : KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm))
             ?? CheckRoom(draft, requested.CreatedBy);
         if (refusal is not null)
@@ -60,11 +60,10 @@ internal static class JoinTokenHandler
             KeepExisting = requested.KeepExisting,
             CreatedBy = requested.CreatedBy,
             UntilMs = draft.ClockMs + (long)command.DurationMs,
+            ParentHash = requested.ParentHash,
+            Confirmed = command.Confirm,
+            Via = requested.Via,
         };
-        if (draft.FeatureLevel >= FeatureGates.Administration)
-        {
-            (token.ParentHash, token.Confirmed, token.Via) = (requested.ParentHash, command.Confirm, requested.Via);
-        }
 
         draft.Map =
             draft.Map with { Revocations = draft.Map.Revocations with { JoinTokens = draft.Map.Revocations.JoinTokens.Add(token) } };
@@ -83,7 +82,7 @@ internal static class JoinTokenHandler
         }
 
         // The entity may have entered service since the token was created.
-        if (draft.FeatureLevel >= FeatureGates.Administration && !found.KeepExisting
+        if (!found.KeepExisting
             && KeyRevocationHandler.ValidateRevocation(draft, found.Entity, found.Confirmed) is { Code: ErrorCode.ConfirmationRequired })
         {
             return ChangeResult.Refused(
@@ -142,7 +141,7 @@ internal static class JoinTokenHandler
 
     private static ChangeResult? CheckRoom(Draft draft, string creator)
     {
-        bool hasShare = draft.FeatureLevel >= FeatureGates.HostGrants && creator.StartsWith("client.", StringComparison.Ordinal)
+        bool hasShare = creator.StartsWith("client.", StringComparison.Ordinal)
             && !MonCaps.Parse(ClientCaps.Get(draft.Map, creator).Mon).Allows(Access.All);
         var tokens = draft.Map.Revocations.JoinTokens;
         int? reached = tokens.Length >= MaxUnusedTokens ? MaxUnusedTokens

@@ -18,18 +18,12 @@ internal static partial class KeyRevocationHandler
     private const int MaxEntities = 30_000;
 
     public static ChangeResult Revoke(Draft draft, AuthRevoke command) =>
-        ValidateEntityName(command.Entity) ?? CheckFeatureSupport(draft) ?? ValidateRevocation(draft, command.Entity, command.Confirm)
+        ValidateEntityName(command.Entity) ?? ValidateRevocation(draft, command.Entity, command.Confirm)
         ?? ChangeResult.Ok(
             $"revoked all certificates for {command.Entity}") with { Generation = RevokeCertificates(draft, command.Entity) };
 
     public static ChangeResult RevokeHost(Draft draft, HostRevoke command)
     {
-        if (draft.FeatureLevel < FeatureGates.Encryption || CheckFeatureSupport(draft) is not null)
-        {
-            return ChangeResult.Invalid(
-                ErrorCode.UpgradeRequired, "some daemons run an older release; revoke each of the host's keys with 'cairn auth revoke'");
-        }
-
         (OsdMap map, string monitor) = (draft.Map, command.Host.Replace('.', '-'));
         string[] names = [.. new[] { $"client.{command.Host}", $"mon.{monitor}" }
             .Where(static name => EntityNamePattern().IsMatch(name) && name != ClientCaps.Administrator)];
@@ -69,21 +63,10 @@ internal static partial class KeyRevocationHandler
     }
 
     /// <summary>Revokes the certificates of an entity that leaves the cluster, and destroys its secrets.</summary>
-    /// <returns>A note to append to the command's message; usually empty.</returns>
-    public static string RevokeOnRemoval(Draft draft, string entity)
+    public static void RevokeOnRemoval(Draft draft, string entity)
     {
-        if (draft.FeatureLevel < FeatureGates.Operations)
-        {
-            return "";
-        }
-
         draft.Certificates = draft.Certificates.Without(entity);
         SecretHandler.RemoveAll(draft, entity);
-        if (CheckFeatureSupport(draft) is not null)
-        {
-            return $"; its certificates were not revoked because some OSDs are running an older release; after the upgrade, "
-                + $"run 'cairn auth revoke {entity}'";
-        }
 
         // A host's client may hold the keys of the OSDs that it has created but never started.
         foreach (OsdId osd in draft.Osds.Where(o => o.Value.CreatedBy == entity).Select(static o => o.Key)
@@ -93,7 +76,6 @@ internal static partial class KeyRevocationHandler
         }
 
         RevokeCertificates(draft, entity);
-        return "";
     }
 
     /// <returns>The oldest generation of the entity's certificates that is still valid.</returns>
@@ -131,12 +113,6 @@ internal static partial class KeyRevocationHandler
         ? null
         : ChangeResult.Invalid(ErrorCode.InvalidName, $"invalid entity name '{entity}': expected mon.NAME, osd.NUMBER or client.NAME");
 
-    public static ChangeResult? CheckFeatureSupport(Draft draft) =>
-        NamespaceValidator.CheckFeatureSupport(
-            draft, FeatureGates.Operations, "certificate revocation", "accept revoked certificates") is { } refusal
-            ? ChangeResult.Invalid(ErrorCode.UpgradeRequired, refusal.Message)
-            : null;
-
     /// <summary>
     /// Checks that a revocation is allowed. A daemon is disconnected when its certificate is revoked, and an administrator who only wants
     /// to renew it must not stop the cluster by mistake.
@@ -148,7 +124,6 @@ internal static partial class KeyRevocationHandler
             return ChangeResult.Refused(ErrorCode.LimitExceeded, $"the revocation list is full ({MaxEntities} entities)");
         }
 
-        // Handles exist only from FeatureGates.VolumeCatalog on, so older entries are applied as before.
         if (!isConfirmed && OpenVolumeGuard.List(draft, (client, _) => client == entity) is { } open)
         {
             return ChangeResult.Refused(
@@ -158,8 +133,8 @@ internal static partial class KeyRevocationHandler
                 + $"or keep the old certificate valid with 'cairn auth token {entity} --keep-old'");
         }
 
-        // Hosts that were installed by an older release share this key, and their idle or reconnecting clients are not visible here.
-        if (!isConfirmed && entity == ClientCaps.Administrator && draft.FeatureLevel >= FeatureGates.HostGrants)
+        // Several hosts may share this key, and their idle or reconnecting clients are not visible here.
+        if (!isConfirmed && entity == ClientCaps.Administrator)
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
@@ -178,35 +153,9 @@ internal static partial class KeyRevocationHandler
             : null;
     }
 
-    /// <summary>Returns the reason why an OSD cannot boot, or null. An OSD that would accept revoked certificates must not serve.</summary>
-    public static string? GetBootRefusal(Draft draft, OsdId osd, uint featureLevel) =>
-        featureLevel < GetRequiredLevel(draft.Map)
-        ? $"{osd} is running an older release that does not support "
-            + (draft.Map.HasObjectLeases ? FeatureGates.Describe(FeatureGates.ObjectLeases)
-                : draft.Map.Revocations.Encryption is null ? "certificate revocation" : "the encryption settings") + "; upgrade it"
-        : null;
-
-    /// <summary>
-    /// Forces the revocation list into the next incremental when an OSD first boots with a release that supports it. The OSD's previous
-    /// release may have stored maps without the list.
-    /// </summary>
-    public static void ResendRevocationList(Draft draft, OsdRecord before)
-    {
-        if (before.FeatureLevel < GetRequiredLevel(draft.Map))
-        {
-            draft.Map = draft.Map with { Revocations = draft.Map.Revocations with { } };
-        }
-    }
-
     public static OsdId? ParseOsdEntity(string entity) => entity.StartsWith("osd.", StringComparison.Ordinal)
         ? new OsdId(int.Parse(entity.AsSpan("osd.".Length), CultureInfo.InvariantCulture))
         : null;
-
-    /// <summary>Returns the feature level that an OSD needs to enforce the revocation list.</summary>
-    public static uint GetRequiredLevel(OsdMap map) =>
-        map.HasObjectLeases ? map.Revocations.RequiredOsdLevel
-        : map.Revocations.Encryption is not null ? FeatureGates.Encryption
-        : !map.Revocations.Keys.IsEmpty ? FeatureGates.Administration : !map.Revocations.IsEmpty ? FeatureGates.Operations : 0;
 
     [GeneratedRegex("^((client|mon)\\.[A-Za-z0-9_-]{1,64}|osd\\.(0|[1-9][0-9]{0,8}))\\z")]
     private static partial Regex EntityNamePattern();

@@ -22,11 +22,11 @@ internal static class OpenVolumeGuard
             where handle.Entity == session.Key.Entity
             select $"{view.GetPath(volume)} on {handle.Client.Host}";
 
-        // During an upgrade, a writer of an older release has only its lock, and the catalog may not have been loaded yet.
+        // A writer has only its lock if it acquired it while recovered monitors had no catalog for the pool.
         IEnumerable<string> withoutHandle =
             from state in draft.Map.Namespaces.Values
             from writer in state.Writers
-            where draft.FeatureLevel >= FeatureGates.HostGrants && !writer.HasHandle
+            where !writer.HasHandle
             let key = VolumeKey.FromNamespace(state.Id)
             where key is not null && isAffected(writer.Entity, key.Value)
             let volume = draft.Volumes.Find(key.Value)
@@ -47,7 +47,7 @@ internal static class OpenVolumeGuard
                 && volume.LiveHandles.Where(h => h.Entity == client).Select(static h => h.Snapshot).DefaultIfEmpty()
                     .Select(snapshot => view.GetAncestors(volume, snapshot)).SelectMany(static a => a.All.Take(a.Needed))
                     .Any(parent => Loses(client, parent.Key, Access.Read)));
-        return draft.FeatureLevel >= FeatureGates.HostGrants && List(draft, IsAffected) is { } open
+        return List(draft, IsAffected) is { } open
             ? ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
                 $"I/O to open volumes would block ({open}), because {cause}; close the volumes, or pass --yes-i-really-mean-it")

@@ -17,12 +17,12 @@ internal static class MonitorMembershipHandler
 
     public static ChangeResult Initialize(Draft draft, MonitorMapInit change)
     {
-        if (draft.FeatureLevel >= FeatureGates.LinearHistory && draft.Map.Monitors.Version == 0
+        if (draft.Map.Monitors.Version == 0
             && change.Monitors is { Version: 1, Members.Count: > 0 })
         {
             draft.Map = draft.Map with { Monitors = MonitorMap.FromWire(change.Monitors) };
         }
-        else if (draft.FeatureLevel >= FeatureGates.Administration && draft.Map.Monitors is { Version: > 0 } current
+        else if (draft.Map.Monitors is { Version: > 0 } current
             && MonitorMap.FromWire(change.Monitors) is var moved && moved.Version == current.Version + 1
             && moved.Members.Select(static m => m.Name).SequenceEqual(current.Members.Select(static m => m.Name)))
         {
@@ -90,10 +90,13 @@ internal static class MonitorMembershipHandler
         if (monitors.FindMember(remove.Name) is null)
         {
             draft.Map = draft.Map with { Monitors = monitors.WithoutJoining(remove.Name) };
-            return monitors.FindJoining(remove.Name) is null
-                ? ChangeResult.Ok($"mon.{remove.Name} does not exist")
-                : ChangeResult.Ok(
-                    $"canceled the addition of mon.{remove.Name}{KeyRevocationHandler.RevokeOnRemoval(draft, $"mon.{remove.Name}")}");
+            if (monitors.FindJoining(remove.Name) is null)
+            {
+                return ChangeResult.Ok($"mon.{remove.Name} does not exist");
+            }
+
+            KeyRevocationHandler.RevokeOnRemoval(draft, $"mon.{remove.Name}");
+            return ChangeResult.Ok($"canceled the addition of mon.{remove.Name}");
         }
 
         if (remove.Version != monitors.Version)
@@ -107,9 +110,8 @@ internal static class MonitorMembershipHandler
         }
 
         draft.Map = draft.Map with { Monitors = monitors.WithoutMember(remove.Name).WithoutJoining(remove.Name) };
-        return ChangeResult.Ok(
-            $"removed mon.{remove.Name}; "
-            + $"the daemon will exit automatically{KeyRevocationHandler.RevokeOnRemoval(draft, $"mon.{remove.Name}")}");
+        KeyRevocationHandler.RevokeOnRemoval(draft, $"mon.{remove.Name}");
+        return ChangeResult.Ok($"removed mon.{remove.Name}; the daemon will exit automatically");
     }
 
     public static ChangeResult PromoteToMember(Draft draft, MonitorReady change)
@@ -136,7 +138,7 @@ internal static class MonitorMembershipHandler
         : ChangeResult.Refused(
             ErrorCode.UpgradeRequired,
             "cannot change monitor membership: it is still defined by the configuration files, "
-            + "because some monitors are running an older release or their configured monitor lists differ; see 'cairn versions'");
+            + "because some monitors have not replied yet or their configured monitor lists differ; see 'cairn versions'");
 
     private static bool HasAddressConflict(MonitorEntry a, MonitorEntry b) =>
         a.Address == b.Address || a.RaftAddress == b.RaftAddress || a.Address == b.RaftAddress || a.RaftAddress == b.Address;

@@ -54,7 +54,7 @@ public static class ClusterMetrics
             (int)health.Status);
         MetricFamily detail = page.AddGauge("ceph_health_detail", "Whether a health check is active, including muted checks.");
         MetricFamily muted = page.AddGauge("cairn_health_muted", "Whether a health check is active but muted.");
-        Dictionary<string, HealthCheck> raised = health.Checks.ToDictionary(static c => HealthCodes.Normalize(c.Code));
+        Dictionary<string, HealthCheck> raised = health.Checks.ToDictionary(static c => c.Code);
         foreach ((string code, HealthSeverity severity) in HealthCodes.All)
         {
             HealthCheck? check = raised.GetValueOrDefault(code);

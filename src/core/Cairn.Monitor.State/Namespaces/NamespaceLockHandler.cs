@@ -41,7 +41,7 @@ internal static class NamespaceLockHandler
                 ErrorCode.VolumeInTrash, $"{NamespaceValidator.FormatName(draft.Map, id)} is in the trash; restore it first");
         }
 
-        if ((CheckResume(draft, state, command) ?? Volumes.VolumeLockHandler.CheckAcquire(draft, command)) is { } notAllowed)
+        if ((CheckResume(state, command) ?? Volumes.VolumeLockHandler.CheckAcquire(draft, command)) is { } notAllowed)
         {
             return notAllowed;
         }
@@ -84,8 +84,8 @@ internal static class NamespaceLockHandler
 
     public static ChangeResult Release(Draft draft, NamespaceRelease command)
     {
-        if (draft.FeatureLevel >= FeatureGates.VolumeCatalog && (command.Namespace.Length > NamespaceValidator.MaxNameLength
-            || command.Entity.Length > MaxTextLength || command.LeftEndpoint.Length > MaxTextLength || command.Entity.Any(char.IsControl)))
+        if (command.Namespace.Length > NamespaceValidator.MaxNameLength
+            || command.Entity.Length > MaxTextLength || command.LeftEndpoint.Length > MaxTextLength || command.Entity.Any(char.IsControl))
         {
             return ChangeResult.Invalid("the namespace, the lock owner and its endpoint must have valid names");
         }
@@ -114,8 +114,8 @@ internal static class NamespaceLockHandler
     }
 
     /// <summary>The epoch does not show whether the writer remains, because an empty state is dropped with its generation.</summary>
-    private static ChangeResult? CheckResume(Draft draft, NamespaceState state, NamespaceAcquire command) =>
-        command.Resumes && draft.FeatureLevel >= FeatureGates.VolumeMoves && state.FindWriter(command.Entity, command.Incarnation) is null
+    private static ChangeResult? CheckResume(NamespaceState state, NamespaceAcquire command) =>
+        command.Resumes && state.FindWriter(command.Entity, command.Incarnation) is null
             ? ChangeResult.Refused(ErrorCode.VolumeFenced, "the lock has been taken over or broken")
             : null;
 }

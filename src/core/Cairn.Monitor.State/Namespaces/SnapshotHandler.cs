@@ -18,9 +18,6 @@ internal static class SnapshotHandler
     public const int MaxNamespacesPerCommand = 1000;
     public const int MaxRemovalsPerCommand = 10_000;
 
-    /// <summary>The limit for all namespaces together, until each pool has its own <see cref="MapBudget"/>.</summary>
-    private const int MaxSnapshots = 1_000_000;
-
     public static ChangeResult Create(Draft draft, SnapshotCreate command)
     {
         if (command.Namespaces.Count is 0 or > MaxNamespacesPerCommand)
@@ -37,7 +34,7 @@ internal static class SnapshotHandler
             }
         }
 
-        if (CheckCapacity(draft.FeatureLevel, draft.Map, ids.Select(static id => id.Pool), ids.Length) is { } full)
+        if (CheckCapacity(draft.Map, ids.Select(static id => id.Pool)) is { } full)
         {
             return full;
         }
@@ -47,25 +44,25 @@ internal static class SnapshotHandler
         return ChangeResult.Ok($"created snapshot {draft.Map.NewestSnapshot} of {names}") with { Snapshot = draft.Map.NewestSnapshot };
     }
 
-    /// <returns>The refusal, or null if the map has room for this many snapshots in these pools.</returns>
-    public static ChangeResult? CheckCapacity(uint featureLevel, OsdMap map, IEnumerable<long> pools, int count)
+    /// <returns>The refusal, or null if the map has room for more snapshots in these pools.</returns>
+    public static ChangeResult? CheckCapacity(OsdMap map, IEnumerable<long> pools)
     {
         if (!pools.Any())
         {
             return null;
         }
 
-        bool hasBudgets = featureLevel >= FeatureGates.VolumeCatalog;
-        Dictionary<long, long> used = hasBudgets ? MapBudget.GetSnapshotBytes(map) : [];
-        long total = hasBudgets ? 0 : map.Snapshots.Values.Sum(static s => (long)s.Count) + count;
+        Dictionary<long, long> used = MapBudget.GetSnapshotBytes(map);
         bool isFull = pools.Any(p => used.GetValueOrDefault(p) >= MapBudget.MaxSnapshotBytes)
             || used.Values.Sum() >= MapBudget.MaxTotalSnapshotBytes;
-        string? limit = total > MaxSnapshots ? $"the cluster would exceed the limit of {MaxSnapshots} snapshots"
-            : isFull ? "the space allowed for snapshots in the cluster map is exhausted"
-            : null;
-        return limit is null
-            ? null
-            : ChangeResult.Refused(ErrorCode.LimitExceeded, $"cannot create the snapshot: {limit}; remove some snapshots first");
+        if (!isFull)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.LimitExceeded,
+            "cannot create the snapshot: the space allowed for snapshots in the cluster map is exhausted; remove some snapshots first");
     }
 
     /// <summary>Returns the map with a new snapshot of these namespaces, whose ID is <see cref="OsdMap.NewestSnapshot"/>.</summary>

@@ -87,12 +87,10 @@ internal static class SnapshotScheduleHandler
             .. SnapshotScheduleEvaluator.FindDueSchedules(draft.Map, draft.Volumes, draft.StampUnixMs)
                 .Where(s => NamespaceValidator.ValidateForSnapshots(draft, s.Id) is null),
         ];
-        if (draft.FeatureLevel >= FeatureGates.VolumeCatalog)
-        {
-            // A pool that has used up its budget must not stop the schedules of the others.
-            Dictionary<long, long> used = MapBudget.GetSnapshotBytes(draft.Map);
-            due = [.. due.Where(s => used[s.Id.Pool] < MapBudget.MaxSnapshotBytes)];
-        }
+
+        // A pool that has used up its budget must not stop the schedules of the others.
+        Dictionary<long, long> used = MapBudget.GetSnapshotBytes(draft.Map);
+        due = [.. due.Where(s => used[s.Id.Pool] < MapBudget.MaxSnapshotBytes)];
 
         foreach (SnapshotSchedule[] batch in due.Chunk(SnapshotHandler.MaxNamespacesPerCommand))
         {

@@ -155,7 +155,7 @@ internal static class OperationHandler
     /// <summary>Records a CA rotation, whose steps are separate commands, from the change that one of them has made to the map.</summary>
     public static void TrackCaRotation(Draft draft, TrustedCaList? before, string entity)
     {
-        if (draft.FeatureLevel < FeatureGates.Administration || draft.Map.Revocations.TrustedCas is not { } after || after.Equals(before))
+        if (draft.Map.Revocations.TrustedCas is not { } after || after.Equals(before))
         {
             return;
         }
@@ -200,16 +200,18 @@ internal static class OperationHandler
             OperationKind.RemoveHost => !start.SkipDrain,
             _ => false,
         };
-        return draft.FeatureLevel < FeatureGates.Administration
-                ? ChangeResult.Refused(
-                    ErrorCode.UpgradeRequired,
-                    "cannot start the operation: a monitor is running an older release; upgrade all monitors first")
-            : !isWellFormed ? ChangeResult.Invalid("the operation's type does not match its OSDs or its host")
-            : start.Kind == OperationKind.RemoveHost && (tree.FindBucket(start.Host) is not { } host || tree.GetTypeName(host.Id) != "host")
-                ? ChangeResult.NotFound(ErrorCode.HostNotFound, $"host '{start.Host}' does not exist; see 'cairn host ls'")
-            : osds.Where(o => draft.Map.GetOsd(o) is null).ToArray() is [var unknown, ..]
-                ? ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{unknown.Value} does not exist")
-            : null;
+        if (!isWellFormed)
+        {
+            return ChangeResult.Invalid("the operation's type does not match its OSDs or its host");
+        }
+
+        if (start.Kind == OperationKind.RemoveHost && (tree.FindBucket(start.Host) is not { } host || tree.GetTypeName(host.Id) != "host"))
+        {
+            return ChangeResult.NotFound(ErrorCode.HostNotFound, $"host '{start.Host}' does not exist; see 'cairn host ls'");
+        }
+
+        OsdId[] unknown = [.. osds.Where(o => draft.Map.GetOsd(o) is null)];
+        return unknown.Length > 0 ? ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{unknown[0].Value} does not exist") : null;
     }
 
     /// <summary>
@@ -240,7 +242,7 @@ internal static class OperationHandler
 
     private static void SetCrushWeights(Draft draft, IEnumerable<OperationTarget> targets, Func<OperationTarget, uint> getWeight)
     {
-        CrushEditor editor = draft.CreateCrushEditor();
+        CrushEditor editor = new(draft.Map.Crush);
         OperationTarget[] changed = [.. targets];
         Array.ForEach(changed, t => editor.Reweight(draft.Map.Crush.Tree.GetName(t.Osd), getWeight(t)));
         draft.Map = changed.Length == 0 ? draft.Map : draft.Map with { Crush = editor.ToMap() };
@@ -250,7 +252,7 @@ internal static class OperationHandler
     {
         try
         {
-            CrushEditor editor = draft.CreateCrushEditor();
+            CrushEditor editor = new(draft.Map.Crush);
             editor.Remove(item);
             draft.Map = draft.Map with { Crush = editor.ToMap() };
             return $"removed {item} from the CRUSH map";

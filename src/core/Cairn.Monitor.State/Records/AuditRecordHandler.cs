@@ -11,13 +11,17 @@ namespace Cairn.Monitor.State.Records;
 /// </summary>
 internal static class AuditRecordHandler
 {
-    public static ChangeResult Apply(Draft draft, AuditRecord record, string entity) =>
-        draft.FeatureLevel < FeatureGates.WebConsole
-            ? ChangeResult.Refused(
-                ErrorCode.UpgradeRequired, "a monitor is running an older release; finish the upgrade first (see 'cairn versions')")
-        : record.CommandLine.Any(char.IsControl) ? ChangeResult.Invalid("an audit record must be printable")
-        : IsAllowed(draft.Map, entity, record) ? ChangeResult.Ok()
-        : ChangeResult.Refused(ErrorCode.PermissionDenied, $"{entity} lacks the osd capabilities for this change");
+    public static ChangeResult Apply(Draft draft, AuditRecord record, string entity)
+    {
+        if (record.CommandLine.Any(char.IsControl))
+        {
+            return ChangeResult.Invalid("an audit record must be printable");
+        }
+
+        return IsAllowed(draft.Map, entity, record)
+            ? ChangeResult.Ok()
+            : ChangeResult.Refused(ErrorCode.PermissionDenied, $"{entity} lacks the osd capabilities for this change");
+    }
 
     public static bool IsAllowed(OsdMap? map, string entity, AuditRecord record)
     {

@@ -37,7 +37,7 @@ public sealed record ClusterLog
     /// <summary>Returns the records that match a filter, oldest first.</summary>
     public IReadOnlyList<ClusterRecord> Find(RecordFilter filter)
     {
-        IEnumerable<ClusterRecord> found = GetRecords().Select(MaskSecrets).Where(r => ClusterRecordMatcher.Matches(r, filter));
+        IEnumerable<ClusterRecord> found = GetRecords().Where(r => ClusterRecordMatcher.Matches(r, filter));
         return [.. filter.Last == 0 ? found : found.TakeLast((int)Math.Min(filter.Last, int.MaxValue))];
     }
 
@@ -82,12 +82,6 @@ public sealed record ClusterLog
 
     internal static ClusterLog Restore(IEnumerable<ClusterRecord> records, ulong newest) =>
         records.Aggregate(Empty, static (log, record) => log.Add(record)) with { Newest = newest };
-
-    /// <summary>Older releases logged URLs with their passwords. Mask them before a search, which could probe them.</summary>
-    private static ClusterRecord MaskSecrets(ClusterRecord record) =>
-        record.Command is { } command && UrlSecrets.Mask(command.CommandLine) is var masked && masked != command.CommandLine
-            ? new ClusterRecord(record) { Command = new CommandRecord(command) { CommandLine = masked } }
-            : record;
 
     private static string GetTopic(ClusterRecord record) =>
         record.Osd is not null ? OsdTopic : record.Health?.Code ?? $"command {record.Command?.Action}";

@@ -17,16 +17,14 @@ internal static class ClusterLogRecorder
     /// <summary>Logs a command that succeeded, if the entry identifies its sender.</summary>
     public static void RecordCommand(Draft draft, Change change, ChangeResult result)
     {
-        if (draft.FeatureLevel < FeatureGates.ClusterLog || change.Sender is not { } sender || result.Status != CommandStatus.Ok
+        if (change.Sender is not { } sender || result.Status != CommandStatus.Ok
             || (change.Command.Volume is not null && sender.CommandLine.Length == 0))
         {
             return;
         }
 
-        string created = change.Command.OsdCreate is not null && draft.FeatureLevel >= FeatureGates.Administration
-            ? $" (osd.{result.Osd})"
-            : "";
-        int maxLength = draft.FeatureLevel >= FeatureGates.Administration ? GetMaxLength(change.Command) : MaxTextLength;
+        string created = change.Command.OsdCreate is not null ? $" (osd.{result.Osd})" : "";
+        int maxLength = GetMaxLength(change.Command);
         Add(draft, new ClusterRecord
         {
             Command = new CommandRecord
@@ -99,27 +97,18 @@ internal static class ClusterLogRecorder
 
     public static void RecordOsdChange(Draft draft, OsdId osd, OsdChange change, string reason)
     {
-        if (draft.FeatureLevel >= FeatureGates.Administration)
+        string host = FindHost(draft.Map, osd) ?? FindHost(draft.PreviousMap, osd) ?? "";
+        Add(draft, new ClusterRecord
         {
-            string host = FindHost(draft.Map, osd) ?? FindHost(draft.PreviousMap, osd) ?? "";
-            Add(draft, new ClusterRecord
+            Osd = new OsdChangeRecord
             {
-                Osd = new OsdChangeRecord
-                {
-                    Osd = osd.Value, Change = change, Host = Truncate(host), Reason = Truncate(reason), Epoch = draft.NextEpoch.Value,
-                },
-            });
-        }
+                Osd = osd.Value, Change = change, Host = Truncate(host), Reason = Truncate(reason), Epoch = draft.NextEpoch.Value,
+            },
+        });
     }
 
     public static ChangeResult RecordHealth(Draft draft, HealthUpdate update)
     {
-        if (draft.FeatureLevel < FeatureGates.ClusterLog)
-        {
-            return ChangeResult.Refused(
-                ErrorCode.UpgradeRequired, "a monitor is running an older release that does not support the cluster log");
-        }
-
         foreach (HealthRecord change in update.Changes)
         {
             HealthRecord health = change.Clone();

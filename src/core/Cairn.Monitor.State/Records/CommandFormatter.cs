@@ -121,10 +121,6 @@ public static partial class CommandFormatter
             $"namespace lock {FormatNamespace(map, acquire.Pool, acquire.Namespace)} for {acquire.Entity} on {acquire.Host}",
         Action.NamespaceRelease when command.NamespaceRelease is var release =>
             $"namespace unlock {FormatNamespace(map, release.Pool, release.Namespace)} (held by {release.Entity})",
-        Action.NamespaceTrash when command.NamespaceTrash is var trash =>
-            $"namespace trash {FormatNamespace(map, trash.Pool, trash.Namespace)} ({trash.Label})",
-        Action.NamespaceRestore =>
-            $"namespace restore {FormatNamespace(map, command.NamespaceRestore.Pool, command.NamespaceRestore.Namespace)}",
         Action.SnapshotCreate => $"snapshot create {FormatList(command.SnapshotCreate.Namespaces.Select(n => FormatNamespace(map, n)))}",
         Action.SnapshotRemove =>
             $"snapshot rm {FormatNamespace(map, command.SnapshotRemove.Namespace)} {FormatList(command.SnapshotRemove.Snapshots)}",

@@ -3,7 +3,6 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.History;
 using Cairn.Maps.Monitors;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Secrets;
@@ -104,7 +103,7 @@ public sealed class MonitorRecoveryPlan
         OsdMap next = (map.WithEncryption(e => e.KeyEpoch = keyEpoch) with
         {
             Monitors = MonitorMap.Create([monitor], map.Monitors.Version + MaxMembershipChanges),
-            NewestSnapshot = CanHaveSnapshots(map) ? map.NewestSnapshot + MaxUnknownSnapshots : 0,
+            NewestSnapshot = map.NewestSnapshot + MaxUnknownSnapshots,
         }).AsSuccessorOf(map);
         return _saved with
         {
@@ -121,21 +120,9 @@ public sealed class MonitorRecoveryPlan
             Operations = _saved.Map?.Version == map.Version ? _saved.Operations : CancelOperations(map),
             StampUnixMs = map.ModifiedUnixMs,
             ClockMs = clock,
-            ActiveFeatureLevel = Math.Max(
-                _saved.ActiveFeatureLevel,
-                map.HasObjectLeases ? map.Revocations.RequiredOsdLevel
-                : map.Revocations.Encryption is not null ? FeatureGates.Encryption
-                : map.VolumeFences is null ? FeatureGates.LinearHistory : FeatureGates.VolumeCatalog),
+            ActiveFeatureLevel = Math.Max(_saved.ActiveFeatureLevel, map.RequiredOsdLevel),
         };
     }
-
-    /// <summary>
-    /// Whether snapshots may have existed. If not, the map must not claim so, because OSDs without snapshot support could then no longer
-    /// come up.
-    /// </summary>
-    private bool CanHaveSnapshots(OsdMap map) =>
-        map.NewestSnapshot > 0
-            || (_saved.ActiveFeatureLevel >= FeatureGates.Snapshots && _saved.MinOsdFeatureLevel >= FeatureGates.Snapshots);
 
     /// <summary>An operation in a backup may have been canceled since, and would then destroy an OSD that is in service.</summary>
     private OperationTable CancelOperations(OsdMap map) =>
@@ -187,11 +174,6 @@ public sealed class MonitorRecoveryPlan
             {
                 DownSinceUnixMs = state.Up ? 0 : clock,
                 WeightBeforeOut = state.AutoOut ? OsdState.FullWeight : 0,
-                FeatureLevel = state.Up ? GetImpliedLevel(Map) : 0,
+                FeatureLevel = Map.RequiredOsdLevel, // This applies until the OSD reports its own level.
             };
-
-    /// <summary>Returns the feature level without which an OSD could not be up. It applies until the OSD reports its own.</summary>
-    private static uint GetImpliedLevel(OsdMap map) => Math.Max(
-        Keys.KeyRevocationHandler.GetRequiredLevel(map),
-        map.Pools.Values.Any(static p => p.Flags.HasFlag(PoolFlags.VolumeCatalog)) ? FeatureGates.VolumeCatalog : 0);
 }

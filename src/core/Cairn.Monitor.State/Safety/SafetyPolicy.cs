@@ -228,7 +228,7 @@ public static class SafetyPolicy
                 : null;
         }
 
-        // Below feature level 10, this list takes the place of the revision.
+        // The state machine refuses the command if other OSDs enter maintenance after this check.
         command.AlreadyInMaintenance.Clear();
         command.AlreadyInMaintenance.AddRange(state.InMaintenance.Select(static osd => osd.Value));
         IEnumerable<OsdId> onHosts = OsdHostResolver.GetCrushHosts(map, osds)

@@ -11,8 +11,7 @@ namespace Cairn.Monitor.State.Secrets;
 internal static class EncryptionHandler
 {
     public static ChangeResult Set(Draft draft, EncryptionSet command) =>
-        NamespaceValidator.CheckFeatureSupport(draft, FeatureGates.Encryption, "encryption settings", "ignore the encryption settings")
-        ?? command.ChangeCase switch
+        command.ChangeCase switch
         {
             Setting.Mode when command.Mode is ConnectionMode.Crc or ConnectionMode.Secure =>
                 Apply(draft, e => e.Mode = command.Mode, $"the connection mode is {FormatMode(command.Mode)}"),

@@ -1,28 +1,23 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Stats;
 
-/// <summary>
-/// Finds OSDs whose feature level differs from the recorded one, because they booted while the cluster was at an older level.
-/// </summary>
+/// <summary>Finds OSDs whose feature level differs from the recorded one, as it may after a monitor recovery.</summary>
 public static class OsdFeatureLevelDetector
 {
     public static ImmutableArray<OsdFeatureLevel> FindChanges(MonitorState state, OsdMap map, ClusterStats stats) =>
-        state.ActiveFeatureLevel < FeatureGates.LinearHistory
-        ? []
-        : [.. stats.Osds
+        [.. stats.Osds
             .Where(o => map.GetOsd(new OsdId(o.Osd)) is { Up: true } osd && osd.UpFrom.Value == o.UpFrom
                 && state.GetOsdRecord(new OsdId(o.Osd)).FeatureLevel != o.FeatureLevel)
             .Select(static o => new OsdFeatureLevel { Osd = o.Osd, UpFrom = o.UpFrom, FeatureLevel = o.FeatureLevel })];
 
     /// <summary>Returns the change that enables the features of the data path, once the last daemon has been upgraded.</summary>
     public static Change? FindRequiredLevel(MonitorState state, OsdMap map) =>
-        state.ActiveFeatureLevel >= FeatureGates.ObjectLeases && CanRequire(map, state.GetOsdRecord, FeatureGates.ObjectLeases)
-            ? new Change { RequireOsdLevel = FeatureGates.ObjectLeases }
+        state.ActiveFeatureLevel > map.RequiredOsdLevel && CanRequire(map, state.GetOsdRecord, state.ActiveFeatureLevel)
+            ? new Change { RequireOsdLevel = state.ActiveFeatureLevel }
             : null;
 
     /// <summary>An OSD that has never booted has no data, and does not count.</summary>

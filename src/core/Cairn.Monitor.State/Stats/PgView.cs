@@ -8,10 +8,7 @@ namespace Cairn.Monitor.State.Stats;
 /// <param name="State">The state to show: the reported one, unless the map or the report's age shows that it is out of date.</param>
 public sealed record PgView(PgId Pg, PgStat? Stat, string State, PgStates States, PgMapping Mapping)
 {
-    /// <summary>
-    /// The members of the acting set that have every object. Older OSDs do not report this, in which case all members of a clean PG are
-    /// assumed to be complete.
-    /// </summary>
+    /// <summary>The members of the acting set that have every object. In a clean PG, all of them do.</summary>
     public IEnumerable<OsdId> CompleteReplicas => Stat is not { CompleteReplicas.Count: > 0 } stat
         ? States.HasFlag(PgStates.Clean) ? Mapping.Acting : []
         : Mapping.Acting.Where(o => stat.CompleteReplicas.Contains(o.Value)).Distinct(); // An OSD can have two shards.

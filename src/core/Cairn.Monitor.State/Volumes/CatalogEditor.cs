@@ -200,8 +200,8 @@ internal sealed class CatalogEditor : CatalogView
         }
     }
 
-    public void RequireSnapshotCapacity(IEnumerable<long> pools, int count = 1) =>
-        VolumeRefusedException.ThrowIf(SnapshotHandler.CheckCapacity(Draft.FeatureLevel, Map, pools, count));
+    public void RequireSnapshotCapacity(IEnumerable<long> pools) =>
+        VolumeRefusedException.ThrowIf(SnapshotHandler.CheckCapacity(Map, pools));
 
     /// <summary>Creates one snapshot of these volumes, without checking any limit.</summary>
     /// <returns>Its ID.</returns>
@@ -241,8 +241,6 @@ internal sealed class CatalogEditor : CatalogView
     {
         if (!Map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog))
         {
-            VolumeRefusedException.ThrowIf(NamespaceValidator.CheckFeatureSupport(
-                Draft, FeatureGates.VolumeCatalog, "the volume catalog", "not fence stale volume handles"));
             Pool claimed = Map.Pools[pool] with { Flags = Map.Pools[pool].Flags | PoolFlags.VolumeCatalog, LastChange = Draft.NextEpoch };
             Map = Map with { Pools = Map.Pools.SetItem(pool, claimed) };
         }

@@ -10,8 +10,9 @@ using Cairn.Monitor.State.Wire;
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// Loads a pool's catalog from its volume directory. The same steps migrate a cluster whose clients wrote the directory, and recover the
-/// catalog after the monitors were lost: the leader freezes the directory, reads it, and proposes its content in parts.
+/// Loads a pool's catalog from its volume directory after the monitors were lost: the leader reads the directory, and proposes its content
+/// in parts. If the recovered map is older than the pool's first volume, it does not reserve the directory for the monitors. The leader
+/// then freezes the directory first, and does not trust its content.
 /// </summary>
 public static class CatalogLoader
 {
@@ -26,37 +27,33 @@ public static class CatalogLoader
     /// <summary>Caps the version, which a client may have forged, so that later versions cannot overflow or fail validation.</summary>
     private const ulong MaxLoadedVersion = 1UL << 56;
 
-    /// <summary>Whether the monitors can take over the catalog. OSDs that are down and out, or never started, are ignored.</summary>
+    /// <summary>Whether this is a new cluster that can enable its catalog now.</summary>
     public static bool CanEnable(OsdMap map, uint featureLevel, Func<OsdId, OsdRecord> getRecord) =>
-        map.VolumeFences is null && featureLevel >= FeatureGates.VolumeCatalog
-        && Enumerable.Range(0, map.Osds.Length).All(i => map.Osds[i] is not { UpFrom.Value: > 0, Destroyed: false } osd
-            || (!osd.Up && !osd.In) || getRecord(new OsdId(i)).FeatureLevel >= FeatureGates.VolumeCatalog);
+        map.VolumeFences is null && !Conversion.ProvisionalLevel.DelaysCatalog(map, featureLevel, getRecord);
 
     /// <summary>Whether the map has locks, snapshots or schedules of volumes in a pool.</summary>
     public static bool HasVolumeState(OsdMap map, long pool) => GetVolumeNamespaces(map, pool).Any();
 
-    /// <summary>Returns the volumes of a directory, and those in the trash of an older release, which kept it in the map.</summary>
-    public static IReadOnlyList<VolumeState> Decode(OsdMap map, long pool, IEnumerable<KeyValuePair<string, byte[]>> entries) =>
-        VolumeDirectory.Decode(pool, entries.Concat(
-            from state in map.Namespaces.Values
-            where state.Id.Pool == pool && state.Removal is { RestoreData.IsEmpty: false } && VolumeNamespace.IsVolume(state.Id.Name)
-            select KeyValuePair.Create(
-                VolumeDirectory.GetRecordKey(VolumeKey.FromNamespace(state.Id)!.Value.Id), state.Removal!.RestoreData.ToArray())));
-
-    /// <summary>Returns the clones whose link to another pool was written by a client, and needs <see cref="VerifyParent"/>.</summary>
-    public static IEnumerable<VolumeRecord> GetUnverifiedClones(
-        OsdMap map, long pool, PoolCatalog? own, IEnumerable<VolumeState> volumes) =>
-        from volume in volumes
-        where own is { IsMigrating: true } && volume.Record.Parent is { } parent
-            && parent.Pool != pool && map.Pools.ContainsKey(parent.Pool)
-        select volume.Record;
-
-    /// <summary>Drops a clone's link to its parent, unless the parent snapshot's directory entry lists the clone.</summary>
-    public static void VerifyParent(long pool, VolumeRecord clone, byte[]? snapshotEntry)
+    /// <summary>Drops the links of an untrusted directory to parents in other pools, whose data a forged link would expose.</summary>
+    public static void DropUntrustedParents(OsdMap map, long pool, PoolCatalog? own, IEnumerable<VolumeState> volumes)
     {
-        if (!VolumeDirectory.ListsChild(snapshotEntry, pool, clone.Id))
+        if (own is not { IsUntrusted: true })
         {
-            clone.Damage = clone.Parent.Size > 0 ? "its parent in another pool does not list it as a clone" : clone.Damage;
+            return;
+        }
+
+        foreach (VolumeRecord clone in volumes.Select(static v => v.Record))
+        {
+            if (clone.Parent is null || clone.Parent.Pool == pool || !map.Pools.ContainsKey(clone.Parent.Pool))
+            {
+                continue;
+            }
+
+            if (clone.Parent.Size > 0)
+            {
+                clone.Damage = "the link to its parent in another pool cannot be verified";
+            }
+
             clone.Parent = null;
         }
     }
@@ -65,7 +62,7 @@ public static class CatalogLoader
     /// <param name="versionEntry">The value of <see cref="VolumeDirectory.VersionKey"/>, or null.</param>
     public static IEnumerable<Change> CreateChanges(long pool, PoolCatalog? own, IReadOnlyList<VolumeState> volumes, byte[]? versionEntry)
     {
-        ulong version = own is not { IsMigrating: true }
+        ulong version = own is not { IsUntrusted: true }
             && ulong.TryParse(Encoding.UTF8.GetString(versionEntry ?? []), CultureInfo.InvariantCulture, out ulong parsed)
             ? Math.Min(parsed, MaxLoadedVersion)
             : 0;
@@ -105,7 +102,7 @@ public static class CatalogLoader
         if (editor.Map.Pools.ContainsKey(freeze.Pool) && !editor.Catalog.Pools.ContainsKey(freeze.Pool))
         {
             editor.ClaimDirectory(freeze.Pool);
-            editor.EditCatalog(c => c.WithPool(freeze.Pool, static p => p with { IsMigrating = true }));
+            editor.EditCatalog(c => c.WithPool(freeze.Pool, static p => p with { IsUntrusted = true }));
         }
 
         return "";
@@ -121,7 +118,7 @@ public static class CatalogLoader
             isStale ? "the pool has changed since its volume directory was read" : null, ErrorCode.ConcurrentChange);
         if (load is { Offset: 0, Keep: false })
         {
-            editor.EditCatalog(c => c.WithoutPool(load.Pool).WithPool(load.Pool, p => p with { IsMigrating = old.IsMigrating }));
+            editor.EditCatalog(c => c.WithoutPool(load.Pool).WithPool(load.Pool, p => p with { IsUntrusted = old.IsUntrusted }));
         }
 
         foreach (VolumeState volume in load.Volumes)
@@ -134,14 +131,14 @@ public static class CatalogLoader
         IEnumerable<ulong> versions = loaded.Volumes.Values.Select(static v => Math.Max(v.Record.Version, v.Record.ValidFrom));
 
         // The epoch keeps two recoveries from the same directory from using the same versions.
-        bool usesEpoch = draft.FeatureLevel >= FeatureGates.Administration && !loaded.IsMigrating;
+        bool usesEpoch = !loaded.IsUntrusted;
         ulong margin = MaxLostVersions * (usesEpoch ? draft.NextEpoch.Value : 1);
         ulong version = load.Last ? margin + versions.Append(load.Version).Append(old.Version).Max() : 0;
         loaded = loaded.WithVersion(version) with
         {
             IsLoaded = load.Last,
-            IsMigrating = loaded.IsMigrating && !load.Last,
-            GraceEndsMs = loaded.IsMigrating || loaded.Volumes.IsEmpty ? 0 : draft.ClockMs + GraceMs,
+            IsUntrusted = loaded.IsUntrusted && !load.Last,
+            GraceEndsMs = loaded.IsUntrusted || loaded.Volumes.IsEmpty ? 0 : draft.ClockMs + GraceMs,
         };
         editor.EditCatalog(c => c.WithPool(load.Pool, _ => loaded));
         if (load.Last)
@@ -152,17 +149,15 @@ public static class CatalogLoader
         return "";
     });
 
-    /// <summary>Refuses the commands with which clients of older releases changed volumes, because they would bypass the catalog.</summary>
-    internal static ChangeResult? RefuseLegacyCommand(Draft draft, Command command)
+    /// <summary>Refuses the commands for the snapshots of a namespace if it is a volume, because they would bypass the catalog.</summary>
+    internal static ChangeResult? RefuseCatalogBypass(Draft draft, Command command)
     {
         IEnumerable<NamespaceName?> names = command.SnapshotCreate?.Namespaces ?? (IEnumerable<NamespaceName?>)
         [
             command.SnapshotRemove?.Namespace ?? command.SnapshotScheduleSet?.Namespace ?? command.SnapshotDetach?.Namespace,
-            command.NamespaceTrash is { } trash ? new NamespaceName { Pool = trash.Pool, Namespace = trash.Namespace } : null,
-            command.NamespaceRestore is { } restore ? new NamespaceName { Pool = restore.Pool, Namespace = restore.Namespace } : null,
         ];
         return names.Any(n => n is not null && VolumeNamespace.IsVolume(n.Namespace) && draft.Volumes.Pools.ContainsKey(n.Pool))
-            ? ChangeResult.Refused(ErrorCode.UpgradeRequired, "volumes in this pool are managed by the monitors; upgrade this client")
+            ? ChangeResult.Refused(ErrorCode.Refused, "the namespace belongs to a volume; use 'cairn volume snapshot' instead")
             : null;
     }
 
@@ -174,7 +169,7 @@ public static class CatalogLoader
     private static void Add(CatalogEditor editor, CatalogVolume volume)
     {
         VolumeRecord record = volume.Record.Clone();
-        if (editor.Catalog.Pools[volume.Pool].IsMigrating)
+        if (editor.Catalog.Pools[volume.Pool].IsUntrusted)
         {
             (record.Version, record.ValidFrom) = (Math.Min(record.Version, MaxLoadedVersion), Math.Min(record.ValidFrom, MaxLoadedVersion));
             record.Fences.Clear();
@@ -214,7 +209,7 @@ public static class CatalogLoader
             else if (!VolumeNames.IsValidId(key.Id))
             {
                 // No release has created such a volume, and no command could name it.
-                editor.SetLock(new NamespaceState(key.Namespace) { Removal = new NamespaceTrashInfo(0, editor.Draft.StampUnixMs, "", []) });
+                editor.SetLock(new NamespaceState(key.Namespace) { Removal = new NamespaceTrashInfo(0, editor.Draft.StampUnixMs, "") });
             }
             else
             {

@@ -149,12 +149,12 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
             : throw new VolumeRefusedException(ErrorCode.SnapshotNotFound, $"volume '{GetPath(volume)}' has no snapshot '{label}'");
     }
 
-    /// <summary>Returns the open handles. A writer of an older release has no handle, but is included until its lock is broken.</summary>
+    /// <summary>Returns the open handles. A writer that has no handle is included until its lock is broken.</summary>
     public IEnumerable<VolumeHandle> GetUsers(CatalogVolume volume) => volume.LiveHandles.Concat(
         GetLock(volume).Writers.Where(static w => !w.HasHandle).Select(static w => new VolumeHandle
         {
             Entity = w.Entity,
-            Client = new VolumeClientInfo { Id = w.Incarnation, Host = w.Host, Process = "an older release" },
+            Client = new VolumeClientInfo { Id = w.Incarnation, Host = w.Host, Process = "an unknown process" },
             Writable = true,
             Endpoint = w.Endpoint,
             SinceUnixMs = w.SinceUnixMs,

@@ -13,8 +13,8 @@ public sealed record PoolCatalog
     /// <summary>Whether the volume directory has been loaded. Until then, the pool's volumes cannot be opened or changed.</summary>
     public bool IsLoaded { get; init; }
 
-    /// <summary>Whether the volume directory that is being loaded was written by clients.</summary>
-    public bool IsMigrating { get; init; }
+    /// <summary>Whether the volume directory that is being loaded was not reserved, so that clients may have written it.</summary>
+    public bool IsUntrusted { get; init; }
 
     /// <summary>
     /// The cluster time at which the grace period after a monitor recovery ends. The volume directory has no handles, so until clients have

@@ -13,7 +13,7 @@ public sealed record VolumeCatalog
 {
     public static VolumeCatalog Empty { get; } = new();
 
-    /// <summary>The catalog of each pool. A pool that has none is still managed by clients of an older release.</summary>
+    /// <summary>The catalog of each pool. After a monitor recovery, a pool without known volumes has none until it is loaded.</summary>
     public ImmutableSortedDictionary<long, PoolCatalog> Pools { get; private init; } = ImmutableSortedDictionary<long, PoolCatalog>.Empty;
 
     /// <summary>The clones that depend on each snapshot.</summary>
@@ -62,7 +62,7 @@ public sealed record VolumeCatalog
         snapshot.Volumes.Aggregate(Empty, static (catalog, volume) => catalog.With(CatalogVolume.FromWire(volume))),
         static (catalog, pool) => catalog.WithPool(pool.Pool, p => p.WithVersion(pool.Version) with
         {
-            IsLoaded = pool.Loaded, IsMigrating = pool.Migrating, GraceEndsMs = pool.GraceEndsMs,
+            IsLoaded = pool.Loaded, IsUntrusted = pool.Migrating, GraceEndsMs = pool.GraceEndsMs,
         }));
 
     internal void WriteTo(MonitorSnapshot snapshot)
@@ -71,7 +71,7 @@ public sealed record VolumeCatalog
         {
             snapshot.Catalogs.Add(new PoolCatalogState
             {
-                Pool = id, Version = pool.Version, Loaded = pool.IsLoaded, Migrating = pool.IsMigrating, GraceEndsMs = pool.GraceEndsMs,
+                Pool = id, Version = pool.Version, Loaded = pool.IsLoaded, Migrating = pool.IsUntrusted, GraceEndsMs = pool.GraceEndsMs,
             });
             snapshot.Volumes.AddRange(pool.Volumes.Values.Select(static v => v.ToWire()));
         }
@@ -89,11 +89,11 @@ public sealed record VolumeCatalog
 
     /// <summary>
     /// Marks every pool for comparison with its volume directory, which may be newer than a restored monitor. Each pool that the monitors
-    /// own gets an entry, without which it would be treated as a pool of an older release.
+    /// own gets an entry, without which its directory would not be trusted.
     /// </summary>
     internal VolumeCatalog Unload(OsdMap map) => Pools.Keys.Union(map.Pools.Keys).Aggregate(this, (catalog, pool) =>
         map.Pools.GetValueOrDefault(pool)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true
-            ? catalog.WithPool(pool, static p => p with { IsLoaded = false, IsMigrating = false })
+            ? catalog.WithPool(pool, static p => p with { IsLoaded = false, IsUntrusted = false })
             : catalog.WithoutPool(pool));
 
     private static ImmutableSortedDictionary<T, ImmutableSortedSet<VolumeKey>> UpdateIndex<T>(

@@ -33,16 +33,14 @@ internal static class VolumeCommandHandler
         VolumeCommand command = envelope.Volume;
         if (draft.Map.VolumeFences is null)
         {
-            return ChangeResult.Invalid(ErrorCode.UpgradeRequired, "this monitor's release does not support this command");
+            return ChangeResult.Invalid(ErrorCode.VolumeCatalogLoading, "the new cluster has not enabled its volume catalog yet");
         }
 
         return CatalogEditor.Run(draft, entity, editor =>
         {
             VolumeRefusedException.ThrowIf(Validate(command));
-            string id = CreateVolumeId(envelope.Id.Span, draft.FeatureLevel < FeatureGates.WebConsole ? 0 : salt);
-            bool isKnown = command.ActionCase < Action.Provision
-                || draft.FeatureLevel >= (command.ActionCase < Action.MovePace ? FeatureGates.Publications : FeatureGates.VolumeMoves);
-            string message = (isKnown ? command.ActionCase : Action.None) switch
+            string id = CreateVolumeId(envelope.Id.Span, salt);
+            string message = command.ActionCase switch
             {
                 Action.Create => Create(editor, command, command.Create, id),
                 Action.Provision => Provision(editor, command, id),

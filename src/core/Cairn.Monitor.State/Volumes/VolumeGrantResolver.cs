@@ -13,15 +13,9 @@ internal static partial class VolumeGrantResolver
     {
         if (draft.Map.VolumeFences is null)
         {
-            // When an older log entry is replayed, syntax that the older release could not parse must still be refused.
-            return NewSyntax().IsMatch($"{caps.Mon},{caps.Osd}")
-                ? ChangeResult.Invalid(ErrorCode.UpgradeRequired, "to use this volume profile, finish the upgrade and create a pool")
+            return CatalogProfile().IsMatch($"{caps.Mon},{caps.Osd}")
+                ? ChangeResult.Invalid(ErrorCode.VolumeCatalogLoading, "to use this volume profile, create a pool first")
                 : null;
-        }
-
-        if (draft.FeatureLevel < FeatureGates.VolumeMoves && BackupSyntax().IsMatch($"{caps.Mon},{caps.Osd}"))
-        {
-            return ChangeResult.Invalid(ErrorCode.UpgradeRequired, "to use the profile volumes-backup, upgrade all monitors");
         }
 
         CatalogView view = new(draft.Map, draft.Volumes);
@@ -44,10 +38,7 @@ internal static partial class VolumeGrantResolver
     }
 
     [GeneratedRegex(@"profile\s+volumes(-|\s+pool=[^\s,;]+\s+volume=)")]
-    private static partial Regex NewSyntax();
-
-    [GeneratedRegex(@"profile\s+volumes-backup\s")]
-    private static partial Regex BackupSyntax();
+    private static partial Regex CatalogProfile();
 
     [GeneratedRegex(@"pool=([^\s,;]+)\s+volume=([^\s,;]+)(?=\s*([,;]|$))")]
     private static partial Regex UnresolvedGrant();

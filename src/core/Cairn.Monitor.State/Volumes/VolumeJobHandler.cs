@@ -25,7 +25,7 @@ internal static class VolumeJobHandler
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         VolumeCommandHandler.RequireSizeHistoryCapacity(editor, volume);
 
-        if (command.BeginJob.MirrorId != "" && editor.Draft.FeatureLevel >= FeatureGates.VolumeMoves)
+        if (command.BeginJob.MirrorId != "")
         {
             VolumeRefusedException.ThrowIf(
                 volume.Record.Mirror is { Role: VolumeMirrorRole.Standby } mirror && mirror.Id == command.BeginJob.MirrorId
@@ -65,10 +65,7 @@ internal static class VolumeJobHandler
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         editor.RequireSnapshotName(volume, job.NewSnapshot);
         editor.RequireSnapshotCapacity(job.NewSnapshot.Length > 0 ? [volume.Pool] : []);
-        if (editor.Draft.FeatureLevel >= FeatureGates.Administration)
-        {
-            RequireQuota(editor, volume);
-        }
+        RequireQuota(editor, volume);
 
         Start(editor, command, volume, job);
     }

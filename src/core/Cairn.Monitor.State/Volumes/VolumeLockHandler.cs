@@ -21,21 +21,21 @@ internal static class VolumeLockHandler
     public static ChangeResult? CheckAcquire(Draft draft, NamespaceAcquire command)
     {
         if (VolumeKey.FromNamespace(new NamespaceId(command.Pool, command.Namespace)) is not { } key
-            || !draft.Volumes.Pools.TryGetValue(key.Pool, out PoolCatalog? pool) || (!pool.IsLoaded && !command.HasOpenedVersion))
+            || !draft.Volumes.Pools.ContainsKey(key.Pool))
         {
             return null;
+        }
+
+        if (!command.HasOpenedVersion)
+        {
+            return ChangeResult.Invalid("cannot lock a volume without a handle; open the volume first");
         }
 
         ChangeResult result = CatalogEditor.Run(draft, command.Entity, editor =>
         {
             CatalogVolume? volume = editor.GetPool(key.Pool).Volumes.GetValueOrDefault(key.Id);
-            ulong opened = command.HasOpenedVersion ? command.OpenedVersion : ulong.MaxValue;
-            VolumeRefusedException.ThrowIf(editor.GetInvalidationReason(volume, 0, opened, command.Host), ErrorCode.VolumeInvalidated);
-            if (!command.HasOpenedVersion)
-            {
-                editor.RequireConsistent(volume!);
-                editor.RequirePrimary(volume!);
-            }
+            VolumeRefusedException.ThrowIf(
+                editor.GetInvalidationReason(volume, 0, command.OpenedVersion, command.Host), ErrorCode.VolumeInvalidated);
 
             // The caller's access was checked before the command entered the log, and the volume may have been unpublished since.
             if (editor.IsVolumeHost && editor.FindPublication(volume!) is not { ReadOnly: false })

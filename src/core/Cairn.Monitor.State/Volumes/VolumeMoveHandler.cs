@@ -118,7 +118,7 @@ internal static class VolumeMoveHandler
         MoveSchedule(editor, source.Key.Namespace, copy.Key.Namespace, snapshots);
         VolumeTrashHandler.MoveToTrash(
             editor, editor.Update(source with { Handles = [] }, static r => r.Former.Clear()), RetentionMs);
-        CatalogVolume moved = editor.Update(CreateMoved(source, copy.Key, snapshots, editor.Draft.FeatureLevel), record =>
+        CatalogVolume moved = editor.Update(CreateMoved(source, copy.Key, snapshots), record =>
         {
             record.Name = name;
             record.Former.Add(new FormerVolume { Pool = source.Pool, Id = source.Key.Id, Path = path });
@@ -128,7 +128,7 @@ internal static class VolumeMoveHandler
         return $"moved volume '{path}' to '{editor.GetPath(moved)}'";
     }
 
-    private static CatalogVolume CreateMoved(CatalogVolume source, VolumeKey key, (ulong Old, ulong New)[] snapshots, uint level)
+    private static CatalogVolume CreateMoved(CatalogVolume source, VolumeKey key, (ulong Old, ulong New)[] snapshots)
     {
         VolumeRecord record = new(source.Record) { Id = key.Id, Parent = null };
         if (record.Former.Count >= MaxFormer)
@@ -149,7 +149,7 @@ internal static class VolumeMoveHandler
                 from ids in snapshots
                 let old = source.Snapshots.GetValueOrDefault(ids.Old)
                 where old is not null
-                let isFirstMove = old is { Original: 0, Name.Length: > 0 } && level >= FeatureGates.WebConsole
+                let isFirstMove = old is { Original: 0, Name.Length: > 0 }
                 select new SnapshotRecord(old) { Snapshot = ids.New, Original = isFirstMove ? ids.Old : old.Original },
             },
         });
@@ -207,7 +207,7 @@ internal static class VolumeMoveHandler
         VolumeHandle[] outdated = [.. users.Where(static h => !h.Client.FollowsMoves)];
         VolumeHandle[] readers = [.. source.LiveHandles.Where(h => h.Snapshot != 0 && openSnapshots(h))];
         VolumeRefusedException.ThrowIf(
-            outdated.Length > 0 ? $"cannot {action}: {CatalogView.FormatUsers(outdated)} opened it before the upgrade; restart that process"
+            outdated.Length > 0 ? $"cannot {action}: {CatalogView.FormatUsers(outdated)} does not support moves; stop that process"
             : readers.Length > 0 ? $"cannot {action}: a snapshot of it is open on {CatalogView.FormatUsers(readers)}"
             : null,
             ErrorCode.VolumeInUse);

@@ -15,9 +15,6 @@ internal static class VolumePublishHandler
 {
     private const int MaxHosts = 1000;
 
-    public static ChangeResult? CheckFeatureSupport(Draft draft) =>
-        NamespaceValidator.CheckFeatureSupport(draft, FeatureGates.Publications, "published volumes", "deny volume hosts all access");
-
     public static string Publish(CatalogEditor editor, VolumeCommand command)
     {
         VolumePublish publish = command.Publish;
@@ -48,7 +45,6 @@ internal static class VolumePublishHandler
         VolumeRefusedException.ThrowIf(
             writers.Length > 0 ? $"cannot publish volume '{path}': it is open for writing on {CatalogView.FormatUsers(writers)}" : null,
             ErrorCode.VolumeInUse);
-        VolumeRefusedException.ThrowIf(CheckFeatureSupport(editor.Draft));
         editor.RequireConsistent(volume);
         editor.RequireReadable(volume, 0, isWrite: !publish.ReadOnly);
 

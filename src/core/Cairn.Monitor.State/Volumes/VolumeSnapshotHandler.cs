@@ -34,7 +34,7 @@ internal static class VolumeSnapshotHandler
             }
         }
 
-        editor.RequireSnapshotCapacity(volumes.Select(static v => v.Pool), volumes.Length);
+        editor.RequireSnapshotCapacity(volumes.Select(static v => v.Pool));
         ulong id = editor.AddSnapshot(volumes);
         foreach (CatalogVolume volume in Enumerable.Reverse(volumes)) // The reply describes the one that is registered last.
         {

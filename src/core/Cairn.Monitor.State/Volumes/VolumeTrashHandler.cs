@@ -121,7 +121,7 @@ internal static class VolumeTrashHandler
             foreach (CatalogVolume volume in expired.Where(v => !MayHaveClones(view, v)).Take(MaxPurging - purging))
             {
                 NamespaceId ns = volume.Key.Namespace;
-                NamespaceTrashInfo removal = new(draft.ClockMs, volume.Record.Trash.RemovedUnixMs, volume.Record.Name, []);
+                NamespaceTrashInfo removal = new(draft.ClockMs, volume.Record.Trash.RemovedUnixMs, volume.Record.Name);
                 draft.SetNamespace(new NamespaceState(ns) { Removal = removal with { PurgeStartedIn = draft.NextEpoch } });
 
                 // Remove the volume's snapshots from the map, so that reading one fails instead of returning zeros for purged objects.
@@ -162,7 +162,7 @@ internal static class VolumeTrashHandler
                     + "or use --force to delete them and all other data in the pool",
             ErrorCode.VolumeInUse);
 
-        // During an upgrade, there are writers but no catalog yet.
+        // After a monitor recovery, there may be writers but no catalog yet.
         VolumeRefusedException.ThrowIf(
             command.Force || OpenVolumeGuard.List(draft, (_, key) => key.Pool == pool.Id) is not { } written ? null
                 : $"cannot {action}: volumes are open: {written}; close them, or use --force to delete them and all other data in the pool",

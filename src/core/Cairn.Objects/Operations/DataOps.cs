@@ -16,7 +16,7 @@ public sealed record WriteSameOp(ulong Offset, ulong Length, ReadOnlyMemory<byte
 {
     public override string Kind => "write-same";
 
-    public override StepTraits Traits => StepTraits.Writes | StepTraits.UsesData | StepTraits.Extended;
+    public override StepTraits Traits => StepTraits.Writes | StepTraits.UsesData;
 
     public override long PayloadBytes => Pattern.Length;
 
@@ -47,7 +47,7 @@ public sealed record ChecksumOp(ChecksumKind Algorithm, ulong Offset, ulong Leng
 
     public override string Kind => "checksum";
 
-    public override StepTraits Traits => StepTraits.ReturnsResult | StepTraits.UsesData | StepTraits.Extended;
+    public override StepTraits Traits => StepTraits.ReturnsResult | StepTraits.UsesData;
 
     /// <summary>The data takes as much of the OSD's memory as if it were returned.</summary>
     public override long ReplyBytes => new ReadOp(Offset, Length).ReplyBytes;

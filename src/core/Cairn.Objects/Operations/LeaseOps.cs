@@ -12,7 +12,7 @@ public sealed record AcquireLeaseOp(Lease Lease) : ObjectOp
 {
     public override string Kind => Lease.Kind == LeaseKind.Watch ? "watch" : "lock";
 
-    public override StepTraits Traits => StepTraits.Writes | StepTraits.ReturnsResult | StepTraits.Extended | StepTraits.Standalone;
+    public override StepTraits Traits => StepTraits.Writes | StepTraits.ReturnsResult | StepTraits.UsesLeases | StepTraits.Standalone;
 
     public override Access RequiredAccess => Lease.Kind == LeaseKind.Watch ? Access.Read | Access.Write : Access.Write;
 
@@ -35,7 +35,7 @@ public sealed record ReleaseLeaseOp(ulong Id, bool IsBreak = false) : ObjectOp
 {
     public override string Kind => "release";
 
-    public override StepTraits Traits => StepTraits.Writes | StepTraits.EnablesReclaim | StepTraits.Extended | StepTraits.Standalone;
+    public override StepTraits Traits => StepTraits.Writes | StepTraits.EnablesReclaim | StepTraits.UsesLeases | StepTraits.Standalone;
 }
 
 /// <summary>
@@ -45,7 +45,7 @@ public sealed record RenewLockOp(ulong Id) : ObjectOp
 {
     public override string Kind => "renew";
 
-    public override StepTraits Traits => StepTraits.Extended | StepTraits.Standalone | StepTraits.KeepsAlive;
+    public override StepTraits Traits => StepTraits.UsesLeases | StepTraits.Standalone | StepTraits.KeepsAlive;
 
     public override Access RequiredAccess => Access.Write;
 }
@@ -55,7 +55,7 @@ public sealed record AssertLockOp(ulong Id) : ObjectOp
 {
     public override string Kind => "assert-lock";
 
-    public override StepTraits Traits => StepTraits.Extended;
+    public override StepTraits Traits => StepTraits.UsesLeases;
 
     public override Access RequiredAccess => Access.Write;
 }
@@ -65,7 +65,7 @@ public sealed record ListLeasesOp : ObjectOp
 {
     public override string Kind => "list-leases";
 
-    public override StepTraits Traits => StepTraits.ReturnsResult | StepTraits.Extended | StepTraits.Standalone;
+    public override StepTraits Traits => StepTraits.ReturnsResult | StepTraits.UsesLeases | StepTraits.Standalone;
 
     public override long ReplyBytes => ObjectLimits.MaxLeaseBytes;
 }
@@ -81,7 +81,7 @@ public sealed record PollWatchOp(
     public override string Kind => "poll-watch";
 
     public override StepTraits Traits =>
-        StepTraits.ReturnsResult | StepTraits.Extended | StepTraits.Standalone | StepTraits.KeepsAlive | StepTraits.WaitsForClients;
+        StepTraits.ReturnsResult | StepTraits.UsesLeases | StepTraits.Standalone | StepTraits.KeepsAlive | StepTraits.WaitsForClients;
 
     public override Access RequiredAccess => Access.Read | Access.Write;
 
@@ -103,7 +103,7 @@ public sealed record NotifyOp(ReadOnlyMemory<byte> Payload, ulong TimeoutMs) : O
     public override string Kind => "notify";
 
     public override StepTraits Traits =>
-        StepTraits.ReturnsResult | StepTraits.Extended | StepTraits.Standalone | StepTraits.WaitsForClients;
+        StepTraits.ReturnsResult | StepTraits.UsesLeases | StepTraits.Standalone | StepTraits.WaitsForClients;
 
     /// <summary>Watchers act on notifications, so a client that can only read must not send any.</summary>
     public override Access RequiredAccess => Access.Read | Access.Write;
@@ -125,7 +125,7 @@ public sealed record ReadClockOp : ObjectOp
 {
     public override string Kind => "read-clock";
 
-    public override StepTraits Traits => StepTraits.ReturnsResult | StepTraits.Extended;
+    public override StepTraits Traits => StepTraits.ReturnsResult | StepTraits.UsesLeases;
 }
 
 /// <summary>
@@ -136,7 +136,7 @@ public sealed record AssertBeforeOp(Eversion Deadline) : ObjectOp
 {
     public override string Kind => "assert-before";
 
-    public override StepTraits Traits => StepTraits.Extended;
+    public override StepTraits Traits => StepTraits.UsesLeases;
 }
 
 /// <summary>
@@ -146,7 +146,7 @@ public sealed record ListIntentsOp(ObjectId? After) : ObjectOp
 {
     public override string Kind => "list-intents";
 
-    public override StepTraits Traits => StepTraits.ReturnsResult | StepTraits.TargetsPg | StepTraits.Extended;
+    public override StepTraits Traits => StepTraits.ReturnsResult | StepTraits.TargetsPg;
 
     public override long ReplyBytes => ReplySizeEstimator.Names;
 }

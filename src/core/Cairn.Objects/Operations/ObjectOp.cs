@@ -9,9 +9,6 @@ namespace Cairn.Objects.Operations;
 /// <remarks>Buffers are borrowed: the caller must not modify them until the operation completes.</remarks>
 public abstract record ObjectOp
 {
-    /// <summary>The reason why a step that <see cref="IsExtended"/> is refused.</summary>
-    public const string NotEnabledMessage = "this requires that all monitors and OSDs have been upgraded; see 'cairn versions'";
-
     /// <summary>The name of the step type, for use in messages.</summary>
     public abstract string Kind { get; }
 
@@ -49,9 +46,6 @@ public abstract record ObjectOp
     /// encoded.
     /// </summary>
     public virtual string? ValidationError => null;
-
-    /// <summary>Whether the step needs <see cref="Maps.OsdMap.HasObjectLeases"/>.</summary>
-    public bool IsExtended => (Traits & StepTraits.Extended) != 0 || OmapKeys.Any(OmapKeyEncoding.IsBinary);
 
     /// <returns>The validation error, or null if the end of the range fits in 64 bits.</returns>
     protected static string? CheckOverflow(ulong offset, ulong length) =>

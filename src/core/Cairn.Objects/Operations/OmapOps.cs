@@ -53,7 +53,7 @@ public sealed record OmapRemoveRangeOp(string From, string? To) : ObjectOp
 {
     public override string Kind => "omap-remove-range";
 
-    public override StepTraits Traits => StepTraits.Writes | StepTraits.EnablesReclaim | StepTraits.Extended;
+    public override StepTraits Traits => StepTraits.Writes | StepTraits.EnablesReclaim;
 
     public override IReadOnlyList<string> OmapKeys => To is null ? [From] : [From, To];
 }
@@ -63,7 +63,7 @@ public sealed record OmapAddOp(string Key, long Delta) : ObjectOp
 {
     public override string Kind => "omap-add";
 
-    public override StepTraits Traits => StepTraits.Writes | StepTraits.ReturnsResult | StepTraits.Extended;
+    public override StepTraits Traits => StepTraits.Writes | StepTraits.ReturnsResult;
 
     public override Access RequiredAccess => Access.Read | Access.Write;
 
@@ -86,7 +86,7 @@ public sealed record OmapGetRangeOp(string? After, int Max) : ObjectOp
 
     public override string Kind => "omap-get-range";
 
-    public override StepTraits Traits => StepTraits.ReturnsResult | (Prefix.Length > 0 || IsReverse || KeysOnly ? StepTraits.Extended : 0);
+    public override StepTraits Traits => StepTraits.ReturnsResult;
 
     public override long ReplyBytes => ReplySizeEstimator.OmapEntries;
 

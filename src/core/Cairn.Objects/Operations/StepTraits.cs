@@ -25,8 +25,8 @@ public enum StepTraits
     /// <summary>The step applies to a PG. Its operation has no target object and no other steps.</summary>
     TargetsPg = 16,
 
-    /// <summary>Only OSDs with <see cref="Maps.FeatureLevel.ObjectLeases"/> know the step.</summary>
-    Extended = 64,
+    /// <summary>The step concerns locks, watches or the clock by which they expire.</summary>
+    UsesLeases = 64,
 
     /// <summary>The step must be the only one of its operation, and cannot be applied to a snapshot.</summary>
     Standalone = 128,

@@ -54,7 +54,7 @@ public static class ClientAuthorizer
 
     /// <summary>
     /// In a pool that has never had a volume, an application may use the name for an ordinary object. A host that is limited to volumes may
-    /// not, and a client of an older release must not create a volume that the monitors would never load.
+    /// not, and no client may write a volume record, which the monitors would load after a recovery.
     /// </summary>
     private static bool IsVolumeDirectoryReserved(OsdMap map, ClientPermissions client, OsdOp op) =>
         map.Pools.GetValueOrDefault(op.Pg.Pool) is { } pool && (pool.Flags.HasFlag(PoolFlags.VolumeCatalog) || (map.VolumeFences is not null
@@ -74,9 +74,7 @@ public static class ClientAuthorizer
             : op.Steps is [{ Namespaces: [var only] }, ..] ? only
             : null;
 
-        // A writer of an older release cannot retry a fenced read. Every change that replaces the content also takes its lock away.
         return ns is not null && fences.IsFenced(op.Pg.Pool, ns, op.StartEpoch)
-            && map.FindNamespace(op.Pg.Pool, ns)?.FindWriter(client.Entity, op.Id.Client) is not { HasHandle: false }
             ? CreateRejection(op, OpStatus.Fenced, $"the volume in namespace '{ns}' may have changed since epoch {op.StartEpoch}")
             : null;
     }

@@ -45,7 +45,7 @@ internal sealed class ClientOpDispatcher
     {
         (_pg, _locks, _lease, _writeReplicator, _recovery, _coordinator) = (pg, locks, lease, writeReplicator, recovery, coordinator);
         _replies = new OpReplySender(pg, writeReplicator);
-        _objectLeases = new LeaseTable(pg);
+        _objectLeases = new LeaseTable(() => new Eversion(pg.Interval.Since, (ulong)pg.NowMs), pg.Environment.LeaseBudget);
         _watches = new WatchNotifier(pg, _objectLeases, _replies);
         var executor = new OpExecutor(pg.Backend.ClientCatalog, pg.Id, () => pg.Options.Limits, _objectLeases);
         var data = new ObjectDataFetcher(pg, recovery);
@@ -239,10 +239,6 @@ internal sealed class ClientOpDispatcher
         else if (OpValidator.Validate(op.Op, _pg.Options.Limits) is { } fault)
         {
             _replies.Send(op, fault.Status, Eversion.Zero, [], fault.Message);
-        }
-        else if (!_pg.Map.HasObjectLeases && op.Op.Steps.Any(static s => s.IsExtended))
-        {
-            _replies.Send(op, OpStatus.NotSupported, Eversion.Zero, [], ObjectOp.NotEnabledMessage);
         }
         else if (_pg.Backend.GetUnsupportedReason(op) is { } reason)
         {

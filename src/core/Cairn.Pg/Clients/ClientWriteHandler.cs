@@ -111,7 +111,7 @@ internal sealed class ClientWriteHandler(
         var entry = new LogEntry(kind, id, version, outcome.Prior, op.Id, pg.Now.UnixMs, outcome.Status)
         {
             Changes = kind == LogEntryKind.Modify ? ObjectChanges.FromTransaction(shards?[^1] ?? changes) : ObjectChanges.All,
-            Results = pg.Map.HasObjectLeases ? LoggedResultCodec.TryEncode(outcome.Results) : null,
+            Results = LoggedResultCodec.TryEncode(outcome.Results),
         };
         if (outcome.WasRemoved)
         {

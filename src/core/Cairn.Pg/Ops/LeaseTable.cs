@@ -9,7 +9,8 @@ namespace Cairn.Pg.Ops;
 /// memory, on its monotonic clock. A lease that has not been renewed in this interval counts from the moment at which the PG began to
 /// serve. By then the read lease of the previous primary had expired, so every renewal that it granted is older.
 /// </summary>
-internal sealed class LeaseTable(PgContext pg)
+/// <param name="clock">Returns the first epoch of the interval, and the primary's time in milliseconds.</param>
+internal sealed class LeaseTable(Func<Eversion> clock, LeaseBudget budget)
 {
     private const long SweepIntervalMs = 1000;
 
@@ -19,7 +20,9 @@ internal sealed class LeaseTable(PgContext pg)
     private long _sweepAtMs;
 
     /// <summary>The primary's clock, which can be compared only within one interval.</summary>
-    public Eversion Now => new(pg.Interval.Since, (ulong)pg.NowMs);
+    public Eversion Now => clock();
+
+    private long NowMs => (long)Now.Version;
 
     /// <summary>Decodes an object's leases. The last result is kept, because all its watchers ask in turn.</summary>
     public Lease[] Decode(ReadOnlyMemory<byte>? xattr) => xattr is not { } bytes ? []
@@ -27,12 +30,12 @@ internal sealed class LeaseTable(PgContext pg)
         : (_decoded = (bytes.ToArray(), [.. LeaseList.Parser.ParseFrom(bytes.Span).Leases])).Leases;
 
     public bool IsLive(ObjectId id, Lease lease) =>
-        lease.DurationMs == 0 || pg.NowMs < (Find(id, lease.Id)?.ExpiresAtMs ?? GetInitialExpiry(lease));
+        lease.DurationMs == 0 || NowMs < (Find(id, lease.Id)?.ExpiresAtMs ?? GetInitialExpiry(lease));
 
     public LeaseState? Find(ObjectId id, ulong lease) => _objects.GetValueOrDefault(id)?.GetValueOrDefault(lease);
 
     public bool HasRoomFor(Lease lease) =>
-        lease.DurationMs == 0 || pg.Environment.LeaseBudget.HasRoom(lease.Entity, LeaseBudget.LeaseBytes);
+        lease.DurationMs == 0 || budget.HasRoom(lease.Entity, LeaseBudget.LeaseBytes);
 
     /// <summary>Returns the state of a lease that expires, and creates it if this primary has not seen the lease yet.</summary>
     public LeaseState Track(ObjectId id, Lease lease)
@@ -41,7 +44,7 @@ internal sealed class LeaseTable(PgContext pg)
         {
             _objects.TryAdd(id, []);
             _objects[id].Add(lease.Id, state = new LeaseState(lease) { ExpiresAtMs = GetInitialExpiry(lease) });
-            pg.Environment.LeaseBudget.Charge(lease.Entity, LeaseBudget.LeaseBytes);
+            budget.Charge(lease.Entity, LeaseBudget.LeaseBytes);
         }
 
         return state;
@@ -51,7 +54,7 @@ internal sealed class LeaseTable(PgContext pg)
     {
         if (lease.DurationMs > 0)
         {
-            Track(id, lease).ExpiresAtMs = pg.NowMs + GetPaddedDuration(lease);
+            Track(id, lease).ExpiresAtMs = NowMs + GetPaddedDuration(lease);
         }
     }
 
@@ -60,7 +63,7 @@ internal sealed class LeaseTable(PgContext pg)
         if (_objects.TryGetValue(id, out Dictionary<ulong, LeaseState>? states) && states.Remove(lease, out LeaseState? state))
         {
             _ = states.Count == 0 && _objects.Remove(id);
-            pg.Environment.LeaseBudget.Charge(state.Lease.Entity, -LeaseBudget.LeaseBytes);
+            budget.Charge(state.Lease.Entity, -LeaseBudget.LeaseBytes);
             state.OnEnded?.Invoke();
         }
     }
@@ -71,11 +74,11 @@ internal sealed class LeaseTable(PgContext pg)
     /// <summary>Called regularly while the PG can serve.</summary>
     public void OnServing()
     {
-        _servingSinceMs ??= pg.NowMs;
-        if (_objects.Count > 0 && pg.NowMs >= _sweepAtMs)
+        _servingSinceMs ??= NowMs;
+        if (_objects.Count > 0 && NowMs >= _sweepAtMs)
         {
-            _sweepAtMs = pg.NowMs + SweepIntervalMs;
-            EndWhere(state => state.ExpiresAtMs <= pg.NowMs);
+            _sweepAtMs = NowMs + SweepIntervalMs;
+            EndWhere(state => state.ExpiresAtMs <= NowMs);
         }
     }
 
@@ -89,7 +92,7 @@ internal sealed class LeaseTable(PgContext pg)
         .SelectMany(o => o.Value.Values.Where(match).Select(state => (Object: o.Key, state.Lease.Id))).ToList()
         .ForEach(lease => End(lease.Object, lease.Id));
 
-    private long GetInitialExpiry(Lease lease) => (_servingSinceMs ??= pg.NowMs) + GetPaddedDuration(lease);
+    private long GetInitialExpiry(Lease lease) => (_servingSinceMs ??= NowMs) + GetPaddedDuration(lease);
 
     private static long GetPaddedDuration(Lease lease) => lease.DurationMs + (lease.DurationMs / PgTime.DriftDivisor);
 }

@@ -94,7 +94,7 @@ public sealed class OpExecutor
     }
 
     private OpError? Run(ObjectOp step, ref StepResult result) =>
-        (step.Traits & StepTraits.Extended) != 0 && _leases is not null && _leases.TryRun(step, ref result, out OpError? fault) ? fault
+        (step.Traits & StepTraits.UsesLeases) != 0 && _leases is not null && _leases.TryRun(step, ref result, out OpError? fault) ? fault
         : step.IsWrite ? WriteStepExecutor.Apply(step, _context, ref result)
         : ReadStepExecutor.Run(step, _context, out result);
 

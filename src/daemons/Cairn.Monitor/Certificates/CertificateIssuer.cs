@@ -211,8 +211,7 @@ internal sealed class CertificateIssuer(
     {
         MonitorState state = feed.State;
         CertificateRecord known = state.Certificates.Find(renewed.Entity, renewed.KeyId) ?? new CertificateRecord();
-        if (state.ActiveFeatureLevel >= FeatureGates.Administration
-            && (renewed.IssuerKeyId != known.IssuerKeyId || renewed.IssuedUnixMs > known.IssuedUnixMs + TimeSpan.MillisecondsPerDay))
+        if (renewed.IssuerKeyId != known.IssuerKeyId || renewed.IssuedUnixMs > known.IssuedUnixMs + TimeSpan.MillisecondsPerDay)
         {
             try
             {

@@ -95,7 +95,7 @@ internal sealed class MonitorDaemon(
         metricsHandler = new MonitorMetricsHandler(
             node, feed, leaderState, settingsProvider, health, status, statCollector, gateway, members, time);
         SafetyRpcHandler safety = new(status, monitors, statPoller, feed, leaderState, operations, settingsProvider);
-        CrashRpcHandler crashRpcHandler = new(node, proposer, gateway, feed, time);
+        CrashRpcHandler crashRpcHandler = new(node, proposer, gateway, time);
         HealthRecorder recorder = new(proposer, feed, clock);
         HealthWatcher healthWatcher = new(node, events, status, gateway, history, exitReports, recorder, time, _logger);
         MuteExpiryTask mutes = new(node, proposer, feed, leaderState, status, time, _logger);
@@ -252,7 +252,7 @@ internal sealed class MonitorDaemon(
 
     private void OnApplied(AppliedEntry applied)
     {
-        if (_started && applied.State.ActiveFeatureLevel > Math.Max(feed.State.ActiveFeatureLevel, FeatureLevel.Unannounced))
+        if (_started && applied.State.ActiveFeatureLevel > Math.Max(feed.State.ActiveFeatureLevel, FeatureLevel.Oldest))
         {
             MonitorLog.FeatureLevelRaised(_logger, applied.State.ActiveFeatureLevel);
         }

@@ -1,7 +1,7 @@
 using Cairn.Configuration;
+using Cairn.Maps;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Wire;
@@ -89,7 +89,7 @@ internal sealed record MonitorSettings(
             (uint)config.GetInt64("mon_max_pg_per_osd"),
             config.GetBytes("mon_cluster_log_size"),
             GetMilliseconds(config, "mon_cluster_log_age"),
-            config.GetInt64("mon_debug_max_feature_level") is > 0 and var known ? (uint)known : FeatureGates.Latest,
+            config.GetBool("mon_debug_test_feature_level") ? FeatureLevel.TestOnly : FeatureLevel.Latest,
             config.GetDuration("mon_warn_older_version_delay"),
             AutoscaleSettings.From(config),
             BalancerSettings.From(config))

@@ -30,7 +30,7 @@ internal sealed class AutoscalerTask(
     private async Task ProposeNextStepAsync(CancellationToken stop)
     {
         if (!node.IsLeader || leaderState.Term != node.Term
-            || feed.State is not { ActiveFeatureLevel: >= FeatureGates.Operations, Map: { } map }
+            || feed.State.Map is not { } map
             || !map.Pools.Values.Any(PoolOptions.IsAutoscaled)
             || GetPlans(map, leaderState, settingsProvider.Current).FirstOrDefault(static p => p.IsDue) is not { } duePlan)
         {

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Hosting;
+using Cairn.Maps;
 using Cairn.Maps.Monitors;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
@@ -7,15 +8,14 @@ using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.Service;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.Leadership;
 
 /// <summary>
 /// Polls the other monitors for their supported feature levels while this monitor is the leader. The log must not contain anything that one
-/// of them cannot apply. A monitor that is down counts with its last reply, and one that has never replied to this leader is assumed to be
-/// old.
+/// of them cannot apply. A monitor that is down counts with its last reply, and one that has never replied to this leader is assumed to
+/// support only the current level.
 /// </summary>
 internal sealed class FeatureLevelNegotiator(
     RaftNode node, LeaderGateway gateway, MonitorMembership members, MonitorSettings settings, StateFeed feed, TimeProvider time)
@@ -31,7 +31,7 @@ internal sealed class FeatureLevelNegotiator(
         get
         {
             ImmutableDictionary<string, ProbeReply> replies = GetReplies(node.LeaderTerm);
-            return FeatureGates.Negotiate(
+            return FeatureLevel.Negotiate(
                 feed.State.ActiveFeatureLevel,
                 members.Members.Select(
                     m => m.Name == settings.Name ? settings.SupportedFeatureLevel : replies.GetValueOrDefault(m.Name)?.FeatureLevel ?? 0));
@@ -66,7 +66,7 @@ internal sealed class FeatureLevelNegotiator(
             .Concat(stats.Osds.Select(static o => (Name: $"osd.{o.Osd}", o.Version)))
             .GroupBy(static d => d.Version, static d => d.Name, StringComparer.Ordinal)
             .OrderBy(static v => v.Key, StringComparer.Ordinal)
-            .Select(static v => $"{(v.Key.Length > 0 ? v.Key : "an older version")}: {string.Join(", ", v.Order(StringComparer.Ordinal))}")
+            .Select(static v => $"{v.Key}: {string.Join(", ", v.Order(StringComparer.Ordinal))}")
             .ToArray();
         if (versions.Length < 2)
         {

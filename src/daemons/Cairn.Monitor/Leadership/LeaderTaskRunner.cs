@@ -5,7 +5,6 @@ using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Autoscaling;
 using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Liveness;
@@ -44,8 +43,7 @@ internal sealed class LeaderTaskRunner(
 
     private const long ClockUpdateIntervalMs = 60_000;
 
-    // Due snapshots are created immediately. If something prevents that, such as an older release, they stay due and are retried at this
-    // interval.
+    // Due snapshots are created immediately. If something prevents that, they stay due and are retried at this interval.
     private const long SnapshotRetryIntervalMs = 5_000;
 
     private readonly SemaphoreSlim _wake = new(0, 1);
@@ -145,7 +143,7 @@ internal sealed class LeaderTaskRunner(
             changes.Add(new Change { Expire = new Expire() });
         }
 
-        if (state.ActiveFeatureLevel >= FeatureGates.LinearHistory && map.Monitors.Version == 0
+        if (map.Monitors.Version == 0
             && featureLevels.InitialMonitors is { } found)
         {
             changes.Add(new Change { MonitorMapInit = new MonitorMapInit { Monitors = found.ToWire() } });

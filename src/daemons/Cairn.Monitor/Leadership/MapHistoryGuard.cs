@@ -86,7 +86,7 @@ internal sealed class MapHistoryGuard(
     {
         if (newest is not { } reported)
         {
-            return; // The OSD runs an older release.
+            return; // The request does not identify the OSD's map.
         }
 
         if (HistoryLossDetector.IsUnknownMap(feed.State, reported))
@@ -165,11 +165,6 @@ internal sealed class MapHistoryGuard(
                 GetNewestMapReply reply =
                     await client.GetNewestMapAsync(new GetNewestMapRequest { IdOnly = true }, cancellationToken: deadline);
                 await RecordOsdMapAsync(osd, new MapVersion(new Epoch(reply.Epoch), reply.Digest), deadline);
-                return;
-            }
-            catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented)
-            {
-                await RecordOsdMapAsync(osd, new MapVersion(Epoch.None, 0), deadline); // An older release does not implement this call.
                 return;
             }
             catch (Exception e) when (e is RpcException or NotRaftLeaderException or OperationCanceledException)

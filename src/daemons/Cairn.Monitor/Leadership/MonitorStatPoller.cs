@@ -19,7 +19,7 @@ internal sealed class MonitorStatPoller(
     private volatile ImmutableSortedDictionary<string, MonitorStat> _stats =
         ImmutableSortedDictionary.Create<string, MonitorStat>(StringComparer.Ordinal);
 
-    /// <summary>The last reply of each monitor, by name. Older releases report nothing.</summary>
+    /// <summary>The last reply of each monitor, by name.</summary>
     public IReadOnlyDictionary<string, MonitorStat> Stats => _stats;
 
     public async Task RunAsync(CancellationToken stop)

@@ -39,7 +39,7 @@ internal sealed class StripeCleanupTask(
         await using CairnClient client = createClient(); // It connects to every OSD, so it is not kept.
         await client.ConnectAsync(cancellationToken);
         await Task.WhenAll(
-            from pool in client.Map.HasObjectLeases ? client.Map.Pools.Values : []
+            from pool in client.Map.Pools.Values
             select RunLoggedAsync(
                 $"pool '{pool.Name}'",
                 () => StripeCollector.CollectAsync(

@@ -10,7 +10,6 @@ using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.Service;
 using Cairn.Monitor.State;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Wire;
 using Microsoft.Extensions.Logging;
@@ -43,7 +42,7 @@ internal sealed class MonitorJoinTask(
         while (await timer.WaitForNextTickAsync(stop))
         {
             MonitorMap monitors = members.Local;
-            bool isRelocated = feed.State is { ActiveFeatureLevel: >= FeatureGates.Administration, Map.Monitors: var stored }
+            bool isRelocated = feed.State.Map?.Monitors is { } stored
                 && !ReferenceEquals(settings.Relocation.Apply(stored), stored);
             if (!node.IsLeader || (monitors.Joining.IsEmpty && !isRelocated))
             {

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Globalization;
+using Cairn.Maps;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using DotNext.IO;
@@ -35,7 +36,7 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
     public AppliedState? LastApplied { get; private set; }
 
     /// <summary>The highest feature level that can be applied.</summary>
-    public uint SupportedFeatureLevel { get; init; } = FeatureGates.Latest;
+    public uint SupportedFeatureLevel { get; init; } = FeatureLevel.Latest;
 
     /// <summary>The index of the last applied entry.</summary>
     public long AppliedIndex { get; private set; }

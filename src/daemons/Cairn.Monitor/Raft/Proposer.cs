@@ -142,12 +142,7 @@ internal sealed class Proposer(
             return;
         }
 
-        (uint version, long now) = (featureLevel(), clock.NowMs);
-        LogEntry entry = new()
-        {
-            StampUnixMs = version >= FeatureGates.LinearHistory ? clock.WallMs : now, ClockMs = now, Limits = limits(),
-            FeatureLevel = version,
-        };
+        LogEntry entry = new() { StampUnixMs = clock.WallMs, ClockMs = clock.NowMs, Limits = limits(), FeatureLevel = featureLevel() };
         entry.Changes.AddRange(batch.Select(p => p.Change));
         MonitorState before = feed.State;
         AppliedEntry trial;

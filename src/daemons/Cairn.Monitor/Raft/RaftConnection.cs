@@ -9,7 +9,7 @@ namespace Cairn.Monitor.Raft;
 /// <summary>A TLS connection between two Raft ports, in the form that DotNext expects.</summary>
 internal sealed class RaftConnection : ConnectionContext, IDuplexPipe, IDisposable
 {
-    /// <summary>DotNext sizes its frames by the writer's buffer. Older releases use its TCP transport, with this size.</summary>
+    /// <summary>DotNext sizes its frames by the writer's buffer. Its own TCP transport uses this size.</summary>
     private const int FrameBytes = 512;
 
     /// <param name="socket">A connected socket, which this object disposes.</param>

@@ -55,10 +55,10 @@ internal sealed class CommandRpcHandler(
             }
         }
 
-        ResolveStoredNames(command);
+        NormalizeOptionName(command);
         RecordCaller(command, caller.Name, caller.Via, address);
 
-        command = new Command(command) { Id = GetScopedId(feed.State, caller.Name, command.Id) };
+        command = new Command(command) { Id = GetScopedId(caller.Name, command.Id) };
         Sender sender = new() { Entity = caller.Name.ToString(), Via = caller.Via, Address = address };
         if (command.Volume is not null)
         {
@@ -134,11 +134,10 @@ internal sealed class CommandRpcHandler(
     /// Returns the ID under which a command is logged. A caller chooses its own IDs, so they are made unique to it. Otherwise it could
     /// obtain another caller's result, or create a volume with another volume's ID.
     /// </summary>
-    private static ByteString GetScopedId(MonitorState state, EntityName caller, ByteString id)
+    private static ByteString GetScopedId(EntityName caller, ByteString id)
     {
-        // A monitor's command may be retried through another monitor. A leader of an older release logs the ID unchanged.
-        bool isKept = caller.Type == EntityType.Monitor || id.Length != 16 || state.ActiveFeatureLevel < FeatureGates.VolumeCatalog
-            || state.Commands.Find(WireGuid.Read(id)) is { Volume: null };
+        // A monitor's command may be retried through another monitor.
+        bool isKept = caller.Type == EntityType.Monitor || id.Length != 16;
         return isKept ? id : ByteString.CopyFrom(SHA256.HashData([.. id.Span, .. Encoding.UTF8.GetBytes($"{caller}")]), 0, id.Length);
     }
 
@@ -160,7 +159,7 @@ internal sealed class CommandRpcHandler(
     }
 
     private async Task<bool> IsHealthCheckActiveAsync(string code, CancellationToken cancellationToken) =>
-        (await status.GetHealthAsync(detail: false, cancellationToken)).Checks.Any(c => c.Code == HealthCodes.Normalize(code));
+        (await status.GetHealthAsync(detail: false, cancellationToken)).Checks.Any(c => c.Code == code);
 
     // Validates an option before it enters the log. The state machine cannot do that, because the option table belongs to the daemons.
     private static (ErrorCode Code, string Message)? ValidateOption(ConfigSet set, OsdMap map)
@@ -219,33 +218,16 @@ internal sealed class CommandRpcHandler(
         }
     }
 
-    /// <summary>Prevents one option or mute from being stored under two names.</summary>
-    private void ResolveStoredNames(Command command)
+    /// <summary>Prevents one option from being stored under two names.</summary>
+    private static void NormalizeOptionName(Command command)
     {
         if (command.ConfigSet is { } set)
         {
-            set.Name = GetStoredOptionName(set.Section, set.Name);
+            set.Name = OptionCatalog.NormalizeName(set.Name);
         }
         else if (command.ConfigRemove is { } remove)
         {
-            remove.Name = GetStoredOptionName(remove.Section, remove.Name);
-        }
-        else if (command.HealthMute is { } mute)
-        {
-            mute.Code = GetStoredMuteCode(mute.Code);
-        }
-        else if (command.HealthUnmute is { } unmute)
-        {
-            unmute.Code = GetStoredMuteCode(unmute.Code);
+            remove.Name = OptionCatalog.NormalizeName(remove.Name);
         }
     }
-
-    /// <summary>An option that was set before it was renamed is still stored under its former name.</summary>
-    private string GetStoredOptionName(string section, string name) =>
-        feed.State.Config.Keys.Where(k => k.Section == section).Select(static k => k.Name)
-            .FirstOrDefault(n => OptionCatalog.NormalizeName(n) == OptionCatalog.NormalizeName(name)) ?? OptionCatalog.NormalizeName(name);
-
-    /// <summary>A mute that was set before its code was renamed is still stored under the former code.</summary>
-    private string GetStoredMuteCode(string code) =>
-        feed.State.Mutes.Keys.FirstOrDefault(c => HealthCodes.Normalize(c) == HealthCodes.Normalize(code)) ?? HealthCodes.Normalize(code);
 }

@@ -14,28 +14,18 @@ using Grpc.Core;
 namespace Cairn.Monitor.Service;
 
 /// <summary>Accepts crash reports from daemons, and submits this monitor's own.</summary>
-internal sealed class CrashRpcHandler(RaftNode node, Proposer proposer, LeaderGateway gateway, StateFeed feed, TimeProvider time)
+internal sealed class CrashRpcHandler(RaftNode node, Proposer proposer, LeaderGateway gateway, TimeProvider time)
 {
     private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>Accepts a report on the leader.</summary>
     /// <param name="daemon">The daemon that crashed and sent the report.</param>
-    /// <exception cref="RpcException">
-    /// PermissionDenied if the caller is not a daemon, or FailedPrecondition if a monitor runs an older release.
-    /// </exception>
+    /// <exception cref="RpcException">PermissionDenied if the caller is not a daemon.</exception>
     public async Task<ReportCrashReply> HandleReportAsync(CrashReport report, EntityName daemon, CancellationToken cancellationToken)
     {
         if (daemon.Type == EntityType.Client)
         {
             throw new RpcException(new Status(StatusCode.PermissionDenied, $"{daemon} is not a daemon"));
-        }
-
-        if (feed.State.ActiveFeatureLevel < FeatureGates.ClusterLog)
-        {
-            // Refuse early: the daemon keeps retrying, and each log entry would cost a sync on all monitors.
-            throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, "a monitor is running an older release that does not support crash reports"),
-                ErrorCode.UpgradeRequired.ToTrailers());
         }
 
         // Administrators have to type the ID, and all monitors rely on the time, so neither is trusted from a daemon that may be faulty.

@@ -2,7 +2,6 @@ using Cairn.Maps.Stats;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
-using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Wire;
 
@@ -17,7 +16,7 @@ internal sealed class HealthRecorder(Proposer proposer, StateFeed feed, ClusterC
     {
         MonitorState state = feed.State;
         HealthUpdate update = new() { Changes = { _policy.GetChangesToLog(state.Log, report, clock.NowMs) } };
-        if (isLeader && state.ActiveFeatureLevel >= FeatureGates.ClusterLog && update.Changes.Count > 0)
+        if (isLeader && update.Changes.Count > 0)
         {
             await proposer.ProposeAsync(new Change { HealthUpdate = update }, cancellationToken);
         }

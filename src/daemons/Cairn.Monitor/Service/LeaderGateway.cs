@@ -57,13 +57,12 @@ internal sealed class LeaderGateway(
             return peer;
         }
 
-        // An older monitor sends no generation. No key can be revoked while such a monitor is in the cluster.
         _ = uint.TryParse(context.RequestHeaders.GetValue(CallerGenerationHeader), CultureInfo.InvariantCulture, out uint generation);
         _ = ulong.TryParse(context.RequestHeaders.GetValue(CallerKeyHeader), CultureInfo.InvariantCulture, out ulong keyId);
         return new Credential(originalCaller, generation, keyId);
     }
 
-    /// <summary>Returns the original caller's address, or an empty string if an older monitor forwarded the request.</summary>
+    /// <summary>Returns the original caller's address.</summary>
     public static string GetCallerAddress(ServerCallContext context) =>
         context.GetPeerEntity().Type == EntityType.Monitor && context.RequestHeaders.GetValue(OnBehalfOfHeader) is not null
             ? context.RequestHeaders.GetValue(CallerAddressHeader) ?? ""

@@ -38,7 +38,6 @@ internal sealed class MonStatRpcHandler(
             OldestEpoch = state.History.Oldest.Value,
             ClockMs = clock.NowMs,
             LeaderSinceUnixMs = leader is null ? 0 : leaders.SinceUnixMs,
-            FeatureLevel = state.ActiveFeatureLevel,
         };
         // Only the leader communicates with all monitors. Any other monitor can only confirm itself and the leader.
         HashSet<string> inQuorum = leader is null ? []

@@ -327,7 +327,8 @@ internal sealed class MonitorRpcService(
     {
         await RequireAccessAsync(context, Access.Read);
         IReadOnlyList<ClusterRecord> records = await leader.TryQueryLeaderAsync(
-            context, (client, options) => StreamingCallAdapter.ToUnaryCall(client.ReadLog(request, options))) ?? QueryClusterLog(request);
+            context, (client, options) => StreamingCallAdapter.ToUnaryCall(client.ReadLog(request, options)))
+                ?? feed.State.Log.Find(request);
         foreach (ClusterRecord record in records)
         {
             await responseStream.WriteAsync(record, context.CancellationToken);
@@ -343,11 +344,7 @@ internal sealed class MonitorRpcService(
                 ?? feed.State.Crashes.Reports;
         foreach (CrashReport report in reports)
         {
-            // Older releases logged the options with their secrets.
-            CrashReport masked = report.Clone();
-            masked.Log.Clear();
-            masked.Log.AddRange(report.Log.Select(UrlSecrets.Mask));
-            await responseStream.WriteAsync(masked, context.CancellationToken);
+            await responseStream.WriteAsync(report, context.CancellationToken);
         }
     }
 
@@ -383,15 +380,6 @@ internal sealed class MonitorRpcService(
             throw RpcAuthorizer.CreateDeniedException(LeaderGateway.GetCaller(context), feed.State.Map, reason);
         }
     }
-
-    private IReadOnlyList<ClusterRecord> QueryClusterLog(RecordFilter filter) =>
-        feed.State is { ActiveFeatureLevel: >= FeatureGates.ClusterLog } state
-        ? state.Log.Find(filter)
-        : throw new RpcException(
-            new Status(
-                StatusCode.FailedPrecondition,
-                "the cluster log is not available until all monitors have been upgraded; see 'cairn versions'"),
-            ErrorCode.UpgradeRequired.ToTrailers());
 
     private Task RequireMapAccessAsync(ServerCallContext context) =>
         RequireAccessAsync(context, Access.Read, static caps => caps.CanReadMaps);

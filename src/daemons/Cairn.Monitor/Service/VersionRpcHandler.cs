@@ -17,18 +17,15 @@ internal sealed class VersionRpcHandler(MonitorMembership members, LeaderGateway
     public async Task<VersionsReply> GetVersionsAsync(DfReply? osds, CancellationToken cancellationToken)
     {
         MonitorState state = feed.State;
-        VersionsReply reply = new() { FeatureLevel = Math.Max(state.ActiveFeatureLevel, FeatureLevel.Unannounced),
+        VersionsReply reply = new() { FeatureLevel = Math.Max(state.ActiveFeatureLevel, FeatureLevel.Oldest),
             OsdFeatureLevel = state.MinOsdFeatureLevel };
         MonitorPeer[] others = [.. members.Others];
         ProbeReply?[] replies = await Task.WhenAll(others.Select(o => gateway.TryProbeAsync(o, confirm: false, cancellationToken)));
         reply.Daemons.Add(CreateDaemonEntry($"mon.{settings.Name}", ReleaseVersion.Text, settings.SupportedFeatureLevel));
-        reply.Daemons.AddRange(others.Zip(
-            replies,
-            static (o, r) =>
-                CreateDaemonEntry($"mon.{o.Name}", r?.Version ?? "", r is null ? 0 : Math.Max(r.FeatureLevel, FeatureLevel.Unannounced))));
-        reply.Daemons.AddRange((osds?.Osds ?? []).Select(static o =>
-            CreateDaemonEntry(
-                $"osd.{o.Osd_}", o.Stat?.Version ?? "", o.Stat is null ? 0 : Math.Max(o.Stat.FeatureLevel, FeatureLevel.Unannounced))));
+        reply.Daemons.AddRange(
+            others.Zip(replies, static (o, r) => CreateDaemonEntry($"mon.{o.Name}", r?.Version ?? "", r?.FeatureLevel ?? 0)));
+        reply.Daemons.AddRange(
+            (osds?.Osds ?? []).Select(static o => CreateDaemonEntry($"osd.{o.Osd_}", o.Stat?.Version ?? "", o.Stat?.FeatureLevel ?? 0)));
         if (osds is null)
         {
             // Omitting the OSDs would make an upgrade look complete.
@@ -46,7 +43,7 @@ internal sealed class VersionRpcHandler(MonitorMembership members, LeaderGateway
         if (reply.FeatureLevel < newest)
         {
             string blockers = monitors.Length > 0 ? string.Join(", ", monitors) : "the leader to enable it, which takes a few seconds";
-            reply.Waiting.Add($"monitor feature level {newest} ({State.Applying.FeatureGates.Describe(newest)}) is waiting for {blockers}");
+            reply.Waiting.Add($"monitor feature level {newest} is waiting for {blockers}");
         }
 
         if (reply.OsdFeatureLevel < newest && behind.Length > monitors.Length)

@@ -74,7 +74,7 @@ internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool,
         _saved = null;
         OsdMap map = state.Map!;
         Dictionary<string, byte[]> entries = await ReadAllAsync(context, stop);
-        IReadOnlyList<VolumeState> volumes = CatalogLoader.Decode(map, pool, entries);
+        IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool, entries);
         PoolCatalog? own = state.Volumes.Pools.GetValueOrDefault(pool);
         if (!map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog) && (volumes.Count > 0 || CatalogLoader.HasVolumeState(map, pool)))
         {
@@ -82,27 +82,10 @@ internal sealed class VolumeDirectorySynchronizer(CairnClient client, long pool,
             return; // Clients may have changed the directory before it was frozen.
         }
 
-        foreach (VolumeRecord clone in CatalogLoader.GetUnverifiedClones(map, pool, own, volumes))
-        {
-            CatalogLoader.VerifyParent(pool, clone, await ReadSnapshotEntryAsync(clone.Parent, stop));
-        }
-
+        CatalogLoader.DropUntrustedParents(map, pool, own, volumes);
         foreach (Change change in CatalogLoader.CreateChanges(pool, own, volumes, entries.GetValueOrDefault(VolumeDirectory.VersionKey)))
         {
             await ProposeAsync(change, stop);
-        }
-    }
-
-    private async Task<byte[]?> ReadSnapshotEntryAsync(VolumeParent parent, CancellationToken stop)
-    {
-        try
-        {
-            return (await client.OpenPool(parent.Pool).GetOmapAsync(
-                VolumeDirectory.ObjectName, [VolumeDirectory.GetSnapshotKey(parent.Id, parent.Snapshot)], stop)).Values.FirstOrDefault();
-        }
-        catch (ObjectNotFoundException)
-        {
-            return null;
         }
     }
 

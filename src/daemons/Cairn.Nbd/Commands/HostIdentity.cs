@@ -3,22 +3,22 @@ using Cairn.Configuration;
 namespace Cairn.Nbd.Commands;
 
 /// <summary>Selects the client as which the packaged service runs, unless the administrator has selected one.</summary>
-/// <param name="Id">The client ID.</param>
-/// <param name="Warning">The warning to log, or null if this is the host's own client.</param>
-internal sealed record HostIdentity(string Id, string? Warning)
+internal static class HostIdentity
 {
     /// <summary>The value of <c>--id</c> that requests this selection. No client can have this ID.</summary>
     public const string Placeholder = ".host";
 
     /// <param name="host">The short host name.</param>
     /// <param name="hasKey">Returns whether this host has the key of the client with the given ID.</param>
-    /// <param name="wasUpgraded">
-    /// Whether this host ran a release in which the service defaulted to client.admin. Its guests may use any pool, so it keeps that
-    /// identity, even if it also has a key under its own name for another purpose, such as creating OSDs.
-    /// </param>
     /// <exception cref="ConfigException">This host has no key of its own.</exception>
-    public static HostIdentity Select(string host, Func<string, bool> hasKey, bool wasUpgraded)
+    /// <returns>The client ID.</returns>
+    public static string Select(string host, Func<string, bool> hasKey)
     {
+        if (hasKey(host))
+        {
+            return host;
+        }
+
         // The commands are joined with && because the log puts a message on one line.
         string create = $"To create client.{host} for the volumes in POOL, run these commands on a host that has the administrator's key:\n"
             + $"  cairn auth add client.{host} mon \"profile volumes pool=POOL\" osd \"profile volumes pool=POOL\" &&\n"
@@ -28,16 +28,6 @@ internal sealed record HostIdentity(string Id, string? Warning)
             + $"  echo CAIRN_ID={host} >>/etc/default/cairn-nbd &&\n"
             + "  systemctl restart cairn-nbd\n"
             + "See 'Attach a volume to a host' in volumes.md.";
-        if (wasUpgraded && hasKey("admin"))
-        {
-            return new HostIdentity(
-                "admin",
-                "running as client.admin, as before the upgrade; an attacker who compromises cairn-nbd would gain full control of "
-                + $"the cluster. {create}");
-        }
-
-        return hasKey(host)
-            ? new HostIdentity(host, null)
-            : throw new ConfigException(ErrorCode.CertificateInvalid, $"this host has no key for client.{host}. {create}");
+        throw new ConfigException(ErrorCode.CertificateInvalid, $"this host has no key for client.{host}. {create}");
     }
 }

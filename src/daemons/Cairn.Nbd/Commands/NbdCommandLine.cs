@@ -8,7 +8,6 @@ using Cairn.Messaging.ControlPlane;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
 using Cairn.Security;
-using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Nbd.Commands;
 
@@ -91,11 +90,10 @@ internal static class NbdCommandLine
         {
             try
             {
-                HostIdentity? host = parsed.GetValue(Id) == HostIdentity.Placeholder ? SelectHostIdentity(parsed) : null;
+                string? id = parsed.GetValue(Id) == HostIdentity.Placeholder ? SelectHostIdentity(parsed) : parsed.GetValue(Id);
                 NbdOptions options = new()
                 {
-                    Config = LoadConfig(parsed, host?.Id ?? parsed.GetValue(Id)),
-                    IdentityWarning = host?.Warning,
+                    Config = LoadConfig(parsed, id),
                     Volumes = [.. (parsed.GetValue(Volumes) ?? []).Select(ParseVolume)],
                     Sockets = [.. (parsed.GetValue(Sockets) ?? []).Select(KernelPath.ResolveParents)],
                     Addresses = [.. (parsed.GetValue(Addresses) ?? []).Select(HostPort.Parse)],
@@ -134,14 +132,8 @@ internal static class NbdCommandLine
     private static CairnConfig LoadConfig(ParseResult parsed, string? id) =>
         KnownOptions.LoadConfig(parsed.GetValue(Conf), $"client.{id}", NbdOptions.ParseOverrides(parsed.GetValue(Set) ?? []));
 
-    private static HostIdentity SelectHostIdentity(ParseResult parsed)
-    {
-        using SafeFileHandle? legacyState = UntrustedFile.TryOpenOwn(AttachServer.LegacyProcessesPath);
-        return HostIdentity.Select(
-            Environment.MachineName,
-            id => File.Exists(Path.Combine(LoadConfig(parsed, id).TlsDirectory, $"client.{id}.key")),
-            wasUpgraded: legacyState is not null);
-    }
+    private static string SelectHostIdentity(ParseResult parsed) => HostIdentity.Select(
+        Environment.MachineName, id => File.Exists(Path.Combine(LoadConfig(parsed, id).TlsDirectory, $"client.{id}.key")));
 
     private static ExportName ParseVolume(string text) =>
         ExportName.Parse(text) ?? throw new FormatException($"invalid volume name '{text}': expected POOL/NAME or POOL/NAME:shared");

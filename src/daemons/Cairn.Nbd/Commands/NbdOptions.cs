@@ -38,9 +38,6 @@ internal sealed record NbdOptions
 
     public TlsPolicy Tls { get; init; }
 
-    /// <summary>See <see cref="HostIdentity.Warning"/>.</summary>
-    public string? IdentityWarning { get; init; }
-
     /// <summary>Called with the listening addresses once the server has connected to the cluster.</summary>
     public Action<IEnumerable<string>>? OnReady { get; init; }
 

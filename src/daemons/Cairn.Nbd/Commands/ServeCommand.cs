@@ -29,11 +29,6 @@ internal static class ServeCommand
             logger.ReclaimProtectionUnavailable(reclaimWarning);
         }
 
-        if (options.IdentityWarning is not null)
-        {
-            logger.RunningAsAdministrator(options.IdentityWarning);
-        }
-
         // Listen before contacting the cluster, so that clients can connect immediately and wait.
         (List<Socket> listening, IReadOnlyList<string> paths) = await ListenAsync(options, stopping);
         string endpointId = ListenerSocketFactory.GetEndpointId(listening, $"{options.Config.Entity}");
@@ -63,7 +58,7 @@ internal static class ServeCommand
                 client, options.Volumes, options.IsReadOnly, options.IsShared, endpointId, writers, logger);
             if (attachServer is not null)
             {
-                LocalClientIdSet ids = LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id, AttachServer.LegacyProcessesPath);
+                LocalClientIdSet ids = LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id);
                 connected.SetResult(new DeviceVolumeProvider(exportManager, ids));
             }
 

@@ -17,9 +17,6 @@ internal sealed class AttachServer : IAsyncDisposable
     /// <summary>The file that stores <see cref="LocalClientIdSet"/>. All its parent directories belong to root.</summary>
     public const string ProcessesPath = "/var/lib/cairn-nbd/processes";
 
-    /// <summary>Its location in earlier releases. It is never written, because the OSDs' user owns /var/lib/cairn.</summary>
-    public const string LegacyProcessesPath = "/var/lib/cairn/nbd/processes";
-
     /// <summary>The file that lists the frozen file systems, in case this process is killed.</summary>
     public const string FrozenPath = RunDirectory + "/frozen";
 

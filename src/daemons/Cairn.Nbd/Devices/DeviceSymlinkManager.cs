@@ -11,7 +11,7 @@ internal sealed class DeviceSymlinkManager(DeviceContext context, string directo
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan UdevTimeout = TimeSpan.FromSeconds(5);
 
-    /// <summary>Returns the symlink's path. A device that an earlier release attached under an unsafe name is linked by its IDs.</summary>
+    /// <summary>Returns the symlink's path. A device whose backend attribute has an unsafe name is linked by its IDs.</summary>
     public string GetLinkPath(DeviceBackendId backend) =>
         Path.Combine(directory, backend.HasSafeName ? backend.Volume : $"@{backend.Pool}-{Uri.EscapeDataString(backend.Id)}");
 

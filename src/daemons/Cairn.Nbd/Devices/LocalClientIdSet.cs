@@ -20,15 +20,13 @@ internal sealed class LocalClientIdSet
 
     /// <summary>Records this process. Call this before it acquires any lock.</summary>
     /// <param name="path">A file on this host's local disk.</param>
-    /// <param name="legacyPath">The file of an earlier release. It is read if <paramref name="path"/> does not exist yet.</param>
     /// <exception cref="IOException">The file cannot be written or is corrupt.</exception>
-    public static LocalClientIdSet Register(string path, ulong id, string? legacyPath = null)
+    public static LocalClientIdSet Register(string path, ulong id)
     {
         Directory.CreateDirectory(Path.GetDirectoryName(path)!, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-        // Another user may have replaced the legacy file, which must not prevent this process from starting.
         IEnumerable<ulong> before = File.Exists(path)
             ? Read(path)?.Select(known => known ?? throw CreateCorruptException(path)) ?? throw CreateCorruptException(path)
-            : (legacyPath is null ? null : Read(legacyPath))?.OfType<ulong>() ?? [];
+            : [];
         ulong[] all = [.. before.TakeLast(MaxRetained), id];
         // Replace the file atomically, so that a crash leaves either the old or the new one. CreateNew does not follow links.
         string temporaryPath = path + ".new";

@@ -100,11 +100,6 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
         {
             logger.OptionUnknown(name);
         }
-
-        foreach (string description in _options.Config.DescribeRaisedValues())
-        {
-            logger.OptionRaised(description);
-        }
     }
 
     private Task<GetConfigReply> FetchAsync(CancellationToken stopping)

@@ -122,12 +122,9 @@ public static partial class KnownOptions
         {
             Min = 0, Max = 365 * 86400,
         },
-        new("mon_debug_max_feature_level", OptionKind.Number, "0",
-            "For upgrade testing only. Makes the monitor behave like an older release that supports feature levels only up to this value. "
-            + "0 disables the override.")
-        {
-            Min = 0, Max = 1000,
-        },
+        new("mon_debug_test_feature_level", OptionKind.Flag, "false",
+            "For upgrade testing only. Makes the monitor announce the feature level of a future release. "
+            + "Once all monitors have done so, they no longer start without this option."),
     ];
 
     private static IEnumerable<ConfigOption> DefineBalancerAndPoolOptions() =>

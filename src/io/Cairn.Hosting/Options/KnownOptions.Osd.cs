@@ -57,7 +57,7 @@ public static partial class KnownOptions
         new("osd_max_object_size", OptionKind.Bytes, "128MiB",
             "Maximum size of an object. This limit cannot be set below 32MiB, the largest object size that a volume can use.")
         {
-            Min = 32 << 20, FormerMin = 4096, Max = 1L << 32,
+            Min = 32 << 20, Max = 1L << 32,
         },
         new("osd_max_object_name_len", OptionKind.Number, "2048", "Maximum name length for new objects, in UTF-8 bytes.")
         {
@@ -67,7 +67,7 @@ public static partial class KnownOptions
             "Maximum amount of data that a client may write in a single operation. "
             + "This limit cannot be set below 32MiB, the largest object size that a volume can use.")
         {
-            Min = 32 << 20, FormerMin = 4096, Max = 90L << 20,
+            Min = 32 << 20, Max = 90L << 20,
         },
     ];
 

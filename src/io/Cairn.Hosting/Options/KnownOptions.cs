@@ -19,7 +19,7 @@ public static partial class KnownOptions
         "fsid", "mon_host", "tls_dir", "ms_mode", "ms_local_sockets", "ms_connect_timeout", "ms_tcp_user_timeout", "ms_tcp_keepalive_idle",
         "ms_max_connections", "ms_max_control_connections", "ms_send_queue_bytes",
         "mon_data", "mon_addr", "mon_raft_addr", "mon_client_timeout", "mon_disk_timeout", "mon_data_avail_min", "mon_election_timeout",
-        "mon_debug_max_feature_level",
+        "mon_debug_test_feature_level",
         "osd_data", "osd_store_size", "osd_store_block", "osd_store_separate_files", "osd_memory_target", "osd_addr", "osd_admin_addr",
         "crush_location", "osd_heartbeat_interval", "osd_heartbeat_grace", "osd_op_num_shards", "osd_disk_timeout", "cluster_network",
         "osd_store_db", "osd_io_uring", "osd_luks_block", "osd_luks_db",

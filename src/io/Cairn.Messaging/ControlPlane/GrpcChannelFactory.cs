@@ -70,7 +70,7 @@ public static class GrpcChannelFactory
         };
         return GrpcChannel.ForAddress($"https://{address}", new GrpcChannelOptions
         {
-            HttpHandler = new ActAs.PathRewriter(new ConnectTimeoutTranslator(handler)),
+            HttpHandler = new ConnectTimeoutTranslator(handler),
             DisposeHttpClient = true,
             MaxReceiveMessageSize = MaxMessageBytes,
             MaxSendMessageSize = MaxMessageBytes,

@@ -29,7 +29,8 @@ internal static class StepCodec
         GetXattrOp s => new(Code.GetXattr) { Name = s.Name },
         GetXattrsOp => new(Code.GetXattrs),
         OmapGetKeysOp s => new(Code.OmapGetKeys) { Keys = s.Keys },
-        OmapGetRangeOp { IsExtended: false } s => new(Code.OmapGetRange) { Name = s.After, Max = s.Max },
+        OmapGetRangeOp { Prefix: "", IsReverse: false, KeysOnly: false } s when !s.OmapKeys.Any(OmapKeyEncoding.IsBinary) =>
+            new(Code.OmapGetRange) { Name = s.After, Max = s.Max },
         AssertExistsOp => new(Code.AssertExists),
         AssertVersionOp s => new(Code.AssertVersion) { VersionEpoch = s.Version.Epoch.Value, Version = s.Version.Version },
         CompareXattrOp s => new(Code.CompareXattr) { Name = s.Name, Comparison = s.Comparison, Data = s.Value },

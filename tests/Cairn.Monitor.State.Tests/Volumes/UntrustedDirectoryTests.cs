@@ -9,41 +9,25 @@ using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
 
 namespace Cairn.Monitor.State.Tests.Volumes;
 
-/// <summary>Tests the upgrade of a cluster whose clients wrote the volume directories. Any of them may have been hostile.</summary>
-public sealed class CatalogMigrationTests
+/// <summary>Tests loading volume directories that the recovered map does not reserve, so that any client may have written them.</summary>
+public sealed class UntrustedDirectoryTests
 {
     private const ulong Size = CatalogWorld.Size;
 
-    private readonly CatalogWorld _world = new(CreateCluster(FeatureGates.Operations));
+    private readonly CatalogWorld _world = new();
     private readonly Dictionary<string, byte[]>[] _directories = [[], []];
 
-    [Fact]
-    public void The_catalog_is_enabled_only_when_no_OSD_that_may_serve_runs_an_older_release()
-    {
-        _world.World.MarkDown(2);
-        _world.World.Reboot(2);
-        _world.World.MarkDown(2);
-        _world.World.LogFeatureLevel = FeatureGates.Latest;
-        _world.Advance(2);
-        ResultAssert.Is(ErrorCode.UpgradeRequired, _world.Create("v"));
-
-        Ok(_world.World.Command(new Command { OsdOut = new OsdOut { Osds = { 2 } } }));
-        _world.Load();
-        Ok(_world.Create("v"));
-        Assert.True(_world.World.Reboot(2, incarnation: 3).Retry);
-    }
+    public UntrustedDirectoryTests() => _world.World.State = _world.World.State with { Volumes = VolumeCatalog.Empty };
 
     [Fact]
-    public void Snapshots_and_clones_of_an_older_release_are_migrated()
+    public void Snapshots_and_clones_within_a_pool_are_loaded()
     {
-        ulong snapshot = AddSnapshot(Gold, 1, "s", new VolumeTarget { Pool = Vms, Id = Id(2) });
-        Put(Gold, CreateRecord(1, "base"));
-        Put(Vms, CreateRecord(2, "web", Gold, 1, snapshot));
+        Put(Vms, CreateRecord(1, "base"));
+        Put(Vms, CreateRecord(2, "web", Vms, 1, AddSnapshot(Vms, 1, "s")));
         _world.Load(_directories);
 
         Ok(_world.Open("web"));
-        Assert.Equal("gold/base@s", Ok(_world.Run("web", new() { Describe = new VolumeDescribe() })).Volumes[0].Origin);
-        ResultAssert.Is(ErrorCode.VolumeHasClones, _world.RemoveSnapshot("gold/base", "s"), "vms/web");
+        ResultAssert.Is(ErrorCode.VolumeHasClones, _world.RemoveSnapshot("base", "s"), "vms/web");
     }
 
     [Fact]
@@ -66,7 +50,6 @@ public sealed class CatalogMigrationTests
     [Fact]
     public void No_snapshot_can_be_removed_until_every_pool_that_may_have_a_clone_is_loaded()
     {
-        _world.World.LogFeatureLevel = FeatureGates.Latest;
         _world.World.CreatePool("new");
         VolumeTarget target = new() { Pool = 3, Name = "v" };
         Ok(_world.Run(new() { Volumes = { target }, Create = new VolumeCreate { Size = Size } }));
@@ -79,43 +62,7 @@ public sealed class CatalogMigrationTests
     }
 
     [Fact]
-    public void The_trash_of_an_older_release_keeps_its_volumes_and_their_retention_periods()
-    {
-        MoveToTrash(CreateRecord(1, "kept"), keepMs: 3_600_000);
-        MoveToTrash(CreateRecord(2, "expiring"), keepMs: 20_000);
-        MoveToTrash(CreateRecord(3, "purging"), keepMs: 0);
-        _world.Load(_directories);
-        Assert.Equal([Id(1), Id(2)], _world.Catalog.Pools[Vms].Volumes.Keys);
-        Assert.Single(_world.World.Map.Namespaces);
-
-        _world.Advance(20);
-        Assert.True(_world.World.Map.IsNamespacePurging(Vms, "volume:" + Id(2)));
-        Ok(_world.Run("kept", new() { Undelete = new VolumeUndelete() }));
-        Ok(_world.Acquire(_world["kept"].Key, Caller.Admin, Ok(_world.Open("kept")).OpenedVersion));
-    }
-
-    [Fact]
-    public void A_restore_or_shrink_that_an_older_release_left_unfinished_can_be_completed()
-    {
-        ulong target = AddSnapshot(Vms, 1, "s");
-        ulong undo = AddSnapshot(Vms, 1, VolumeDirectory.BeforeRestorePrefix + "monday");
-        Put(Vms, new VolumeRecord(CreateRecord(1, "restoring")) { RestoringSnapshot = target, RequiredFeatures = { "restore" } });
-        Put(Vms, new VolumeRecord(CreateRecord(2, "shrinking")) { PreviousSize = 2 * Size });
-        _world.Load(_directories);
-
-        ResultAssert.Is(ErrorCode.VolumeRestoring, _world.Open("restoring"), "cairn volume restore vms/restoring@s");
-        Ok(_world.Begin("restoring", VolumeJobKind.Restore, "s"));
-        Assert.Equal(undo, Ok(_world.Finish(_world["restoring"])).Snapshot);
-        Ok(_world.Open("restoring"));
-
-        ResultAssert.Is(ErrorCode.VolumeIncomplete, _world.Update("shrinking", new VolumeUpdate { Size = 2 * Size }));
-        Ok(_world.Begin("shrinking", VolumeJobKind.Shrink));
-        Ok(_world.Finish(_world["shrinking"]));
-        Ok(_world.Update("shrinking", new VolumeUpdate { Size = 2 * Size }));
-    }
-
-    [Fact]
-    public void A_writer_of_an_older_release_keeps_its_lock_and_counts_as_a_user_without_heartbeats()
+    public void A_writer_without_a_handle_keeps_its_lock_and_counts_as_a_user_without_heartbeats()
     {
         Put(Vms, CreateRecord(1, "v"));
         Ok(_world.Acquire(new VolumeKey(Vms, Id(1)), new Caller(7, "old-host"), openedVersion: null));
@@ -123,7 +70,6 @@ public sealed class CatalogMigrationTests
         _world.Advance(60);
 
         ResultAssert.Is(ErrorCode.VolumeInUse, _world.Remove("v"), "old-host");
-        Ok(_world.Acquire(_world["v"].Key, new Caller(8, "other-old-host"), openedVersion: null));
         Ok(_world.Run("v", new() { BreakLock = new VolumeBreakLock() }));
         Ok(_world.Remove("v"));
     }
@@ -191,7 +137,7 @@ public sealed class CatalogMigrationTests
     /// <summary>An exception would stop every monitor, and again after each restart.</summary>
     [Fact]
     public void No_directory_makes_a_monitor_throw_and_every_volume_in_it_can_be_removed() =>
-        Gen.Int[0, 1_000_000].Sample(static seed => new CatalogMigrationTests().LoadAndRemove(new Random(seed)), iter: 300, threads: 1);
+        Gen.Int[0, 1_000_000].Sample(static seed => new UntrustedDirectoryTests().LoadAndRemove(new Random(seed)), iter: 300, threads: 1);
 
     private static string Id(int number) => $"{number:x32}";
 
@@ -202,7 +148,6 @@ public sealed class CatalogMigrationTests
         Size = Size,
         ObjectSize = 4 << 20,
         Parent = parent == 0 ? null : new VolumeParent { Pool = parentPool, Id = Id(parent), Snapshot = snapshot, Size = Size },
-        RequiredFeatures = { parent == 0 ? Array.Empty<string>() : ["parent"] },
     };
 
     private static VolumeRecord CreateHostileRecord(Random random, int id)
@@ -215,8 +160,8 @@ public sealed class CatalogMigrationTests
             CreateRecord(id, Pick($"v{id}", "v1", "duplicate-" + Id(2), "damaged-" + Id(3), new string('a', 96) + Id(id)));
         record.Parent =
             new VolumeParent { Pool = Pick(Vms, Gold, 9), Id = Id(random.Next(1, 5)), Snapshot = Snapshot(), Size = Pick(Size, 0ul) };
-        (record.RestoringSnapshot, record.PreviousSize, record.ValidFrom) =
-            (Pick(0ul, Snapshot()), Pick(0ul, Number()), Pick(0ul, Number()));
+        record.PreviousSize = Pick(0ul, Number());
+        record.ValidFrom = Pick(0ul, Number());
         record.SizeHistory.AddRange(
             Pick<SizeHistoryEntry[]>([], [new() { UpTo = Snapshot(), Size = Number(), ParentSize = Pick(0ul, Number()) }]));
         record.Job = Pick(null,
@@ -279,25 +224,12 @@ public sealed class CatalogMigrationTests
     private void Put(long pool, VolumeRecord record) =>
         _directories[pool - 1][VolumeDirectory.GetRecordKey(record.Id)] = record.ToByteArray();
 
-    private ulong AddSnapshot(long pool, int id, string name, params VolumeTarget[] children)
+    private ulong AddSnapshot(long pool, int id, string name)
     {
         NamespaceName ns = new() { Pool = pool, Namespace = "volume:" + Id(id) };
         ulong snapshot = _world.World.Command(new Command { SnapshotCreate = new SnapshotCreate { Namespaces = { ns } } }).Snapshot;
         _directories[pool - 1][VolumeDirectory.GetSnapshotKey(Id(id), snapshot)] =
-            new SnapshotRecord { Snapshot = snapshot, Name = name, Children = { children } }.ToByteArray();
+            new SnapshotRecord { Snapshot = snapshot, Name = name }.ToByteArray();
         return snapshot;
     }
-
-    private void MoveToTrash(VolumeRecord record, ulong keepMs) => Ok(_world.World.Command(new Command
-    {
-        NamespaceTrash = new NamespaceTrash
-        {
-            Pool = Vms,
-            Namespace = "volume:" + record.Id,
-            SeenEpoch = _world.World.Map.Epoch.Value,
-            KeepMs = keepMs,
-            Label = record.Name,
-            RestoreData = record.ToByteString(),
-        },
-    }));
 }
