@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Runtime.CompilerServices;
 using System.Text;
 using Cairn.Backups.Format;
@@ -201,14 +202,20 @@ public sealed class BackupRepository : IDisposable
     {
         const int Block = SegmentMap.BlockBytes;
         BackupChain chain = GetChain(backup.Id);
-        byte[] buffer = new byte[Math.Min(backup.Size, SegmentMap.Bytes)];
+
+        // The buffer needs no clearing, because only the blocks that have just been copied into it are returned.
+        using IMemoryOwner<byte> rented = MemoryPool<byte>.Shared.Rent((int)Math.Min(backup.Size, SegmentMap.Bytes));
+        Memory<byte> buffer = rented.Memory;
         foreach (SegmentObjects segment in await chain.ReadManifestAsync(backup.Name, token))
         {
             SegmentIndex index = await chain.ReadIndexAsync(segment.Owner, segment.Number, backup.Size, token);
             await Parallel.ForEachAsync(index.Extents.GroupBy(static e => e.Pack), BackupChain.InParallel(token), async (extents, limit) =>
             {
                 byte[] pack = await chain.ReadPackAsync(segment.Number, index.Packs[extents.Key], limit);
-                extents.ToList().ForEach(e => Array.Copy(pack, e.PackBlock * Block, buffer, e.Block * Block, e.Count * Block));
+                foreach (SegmentIndex.Types.Extent extent in extents)
+                {
+                    pack.AsMemory(extent.PackBlock * Block, extent.Count * Block).CopyTo(buffer[(extent.Block * Block)..]);
+                }
             });
             foreach (int[] blocks in index.Extents.SelectMany(static e => Enumerable.Range(e.Block, e.Count))
                 .GroupBy(static block => block / SegmentMap.PackBlocks, static (_, blocks) => blocks.ToArray()))
@@ -216,7 +223,7 @@ public sealed class BackupRepository : IDisposable
                 foreach ((int at, int count) in SegmentMap.FindRuns(blocks))
                 {
                     int start = blocks[at] * Block;
-                    yield return ((segment.Number * SegmentMap.Bytes) + start, buffer[start..(start + (count * Block))]);
+                    yield return ((segment.Number * SegmentMap.Bytes) + start, buffer.Slice(start, count * Block).ToArray());
                 }
             }
         }
