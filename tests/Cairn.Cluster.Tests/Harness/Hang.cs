@@ -27,7 +27,7 @@ internal static class Hang
 
             if (TimeProvider.System.GetElapsedTime(start) > Limit)
             {
-                Assert.Fail($"timed out after {Limit} waiting for: {what}\n{value}");
+                throw new TimeoutException($"timed out after {Limit} waiting for: {what}\n{value}");
             }
 
             await Task.Delay(pauseMs);

@@ -45,7 +45,12 @@ public sealed class AuthorizationChecker : IChecker
     /// <summary>Checks the replies to reads. The reply to a write may reflect a decision made under an earlier map.</summary>
     internal void OnReply(OsdId osd, OsdMap map, OpArrival request, OsdOpReply reply)
     {
-        ClientProcess client = request.Connection.Client;
+        if (request.Connection is not SimConnection connection)
+        {
+            return;
+        }
+
+        ClientProcess client = connection.Client;
         if (client.Entity == ClientCaps.Administrator || request.Op.IsWrite)
         {
             return;

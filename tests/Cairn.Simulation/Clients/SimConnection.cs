@@ -1,4 +1,5 @@
 using Cairn.Client.Objecter;
+using Cairn.Maps.Auth;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects.Operations;
@@ -12,7 +13,7 @@ namespace Cairn.Simulation.Clients;
 /// A connection from a client to one process of an OSD. As with TCP, nothing arrives after a lost frame in the same direction, and the
 /// client learns of the loss only later, when the connection is reset.
 /// </summary>
-public sealed class SimConnection : IDataConnection
+public sealed class SimConnection : IDataConnection, IClientLink
 {
     private const long LateCopyMaxUs = 4_000_000;
 
@@ -35,6 +36,8 @@ public sealed class SimConnection : IDataConnection
     }
 
     public ClientProcess Client { get; }
+
+    public ClientPermissions Rights => Client.Rights;
 
     public Address Remote => _osd.Address;
 
@@ -68,6 +71,8 @@ public sealed class SimConnection : IDataConnection
     }
 
     bool IDataConnection.Enqueue(Frame frame, IDisposable? release) => Send(frame, release);
+
+    void IClientLink.Reply(Frame frame) => Reply(frame);
 
     void IDataConnection.Flush()
     {

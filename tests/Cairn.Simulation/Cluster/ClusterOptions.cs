@@ -53,6 +53,9 @@ public sealed record ClusterOptions
     /// <summary>Whether OSDs send PG statistics to the monitor over the network. Only its safety checks need them.</summary>
     public bool ReportsPgStats { get; init; }
 
+    /// <summary><c>osd_mon_report_interval</c>, with the daemon's default.</summary>
+    public long ReportIntervalUs { get; init; } = 5_000_000;
+
     public NetworkOptions Network { get; init; } = new();
 
     public DiskOptions Disk { get; init; } = new();

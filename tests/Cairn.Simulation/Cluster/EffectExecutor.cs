@@ -105,13 +105,13 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
             case RequestUpThru s:
                 Epoch aliveFrom = process.UpFrom;
                 simCluster.Network.Send(
-                    simOsd.Address, Address.Monitor, () => simCluster.Monitor.OnUpThruRequest(simOsd.Id, aliveFrom, s.Epoch));
+                    simOsd.Address, Address.Monitor, () => simCluster.MonitorLink.OnUpThruRequest(simOsd.Id, aliveFrom, s.Epoch));
                 break;
             case RequestPgTemp s:
                 Epoch upFrom = process.UpFrom;
                 simCluster.Network.Send(
                     simOsd.Address, Address.Monitor, () =>
-                        simCluster.Monitor.OnPgTempRequest(simOsd.Id, upFrom, pg.WithoutShard, s.Acting));
+                        simCluster.MonitorLink.OnPgTempRequest(simOsd.Id, upFrom, pg.WithoutShard, s.Acting));
                 break;
             case RequestReservation s:
                 process.Reservations.Request(pg, s.Kind, s.Priority);

@@ -2,7 +2,6 @@ using Cairn.Maps;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Hosting;
 using Cairn.Pg.Messages;
-using Cairn.Simulation.Clients;
 
 namespace Cairn.Simulation.Cluster;
 
@@ -17,4 +16,4 @@ public abstract record SimArrival : IPendingItem
 
 public sealed record MessageArrival(OsdId From, PgMessage Message) : SimArrival;
 
-public sealed record OpArrival(OsdOp Op, SimConnection Connection, long ArrivedMs) : SimArrival;
+public sealed record OpArrival(OsdOp Op, IClientLink Connection, long ArrivedMs) : SimArrival;

@@ -21,14 +21,15 @@ public sealed class SimCluster
 
     static SimCluster() => BufferRelease.IsPoisoning = true;
 
-    public SimCluster(ulong seed, ClusterOptions options, EventTrace trace)
+    /// <param name="createMonitorLink">Connects the OSDs to a monitor outside the simulation. By default, it is simulated too.</param>
+    public SimCluster(ulong seed, ClusterOptions options, EventTrace trace, Func<SimCluster, IMonitorLink>? createMonitorLink = null)
     {
         Options = options;
         Random = new SeededRandom(seed);
         Log = trace;
         Network = new SimNetwork(Events, Random.Fork(), options.Network);
         Operations = new OperationHistory(Events);
-        Monitor = new SimMonitor(this);
+        MonitorLink = createMonitorLink?.Invoke(this) ?? new SimMonitor(this);
         Osds = [.. Enumerable.Range(0, options.OsdCount).Select(i => new SimOsd(this, new OsdId(i)))];
         foreach (SimOsd osd in Osds)
         {
@@ -44,7 +45,12 @@ public sealed class SimCluster
 
     public SimNetwork Network { get; }
 
-    public SimMonitor Monitor { get; }
+    public IMonitorLink MonitorLink { get; }
+
+    public SimMonitor Monitor => MonitorLink as SimMonitor ?? throw new InvalidOperationException("the monitor is not simulated");
+
+    /// <summary>Whether the monitor and the clients are simulated too, which the checkers and the faults require.</summary>
+    public bool IsSelfContained => MonitorLink is SimMonitor;
 
     public IReadOnlyList<SimOsd> Osds { get; }
 

@@ -20,7 +20,7 @@ public sealed class SimHeartbeats(SimCluster simCluster, SimOsd simOsd, SimOsdPr
     {
         long now = simCluster.Events.NowUs;
         OsdStat stat = Describe();
-        simCluster.Network.Send(simOsd.Address, Address.Monitor, () => simCluster.Monitor.OnStatsReport(stat, []));
+        simCluster.Network.Send(simOsd.Address, Address.Monitor, () => simCluster.MonitorLink.OnStatsReport(stat, []));
         for (int i = 0; i < process.Map.Osds.Length; i++)
         {
             var peer = new OsdId(i);

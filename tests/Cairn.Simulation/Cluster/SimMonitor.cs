@@ -20,7 +20,7 @@ namespace Cairn.Simulation.Cluster;
 /// The monitors as the cluster sees them: the real replicated state machine and the real liveness rules, on a single-node log. Changes are
 /// batched for a while and then produce at most one epoch. A fault may remove the quorum, after which nothing changes.
 /// </summary>
-public sealed partial class SimMonitor : INetworkNode
+public sealed partial class SimMonitor : INetworkNode, IMonitorLink
 {
     public const string Fsid = "c0ffee00-0000-4000-8000-000000000001";
 

@@ -28,6 +28,9 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
 
     public Address Address => Address.FromOsd(Id);
 
+    /// <summary>The real address at which clients outside the simulation reach it, if any.</summary>
+    public string? ListenAddress { get; set; }
+
     public SimDisk Disk { get; private set; }
 
     /// <summary>The number of disks that it had before this one.</summary>
@@ -173,5 +176,5 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
 
     /// <summary>Returns an address that identifies one process, as host, port and nonce do.</summary>
     public string GetAddress(int incarnation) =>
-        string.Create(CultureInfo.InvariantCulture, $"osd{Id.Value}-{ProcessNumber}-{incarnation}:6800");
+        ListenAddress ?? string.Create(CultureInfo.InvariantCulture, $"osd{Id.Value}-{ProcessNumber}-{incarnation}:6800");
 }

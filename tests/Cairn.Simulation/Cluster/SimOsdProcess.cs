@@ -8,7 +8,6 @@ using Cairn.Pg.Hosting;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
 using Cairn.Simulation.Buffers;
-using Cairn.Simulation.Clients;
 using Cairn.Simulation.Network;
 using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Time;
@@ -105,7 +104,7 @@ public sealed class SimOsdProcess
         if (HasMap)
         {
             Epoch after = Map.Epoch;
-            _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () => _simCluster.Monitor.OnMapRequest(_simOsd.Address, after));
+            _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () => _simCluster.MonitorLink.OnMapRequest(_simOsd.Address, after));
         }
     }
 
@@ -164,7 +163,7 @@ public sealed class SimOsdProcess
         }
     }
 
-    public void OnClientOp(OsdOp op, SimConnection from) => GetShard(op.Pg).Receive(new OpArrival(op, from, Now.MonotonicMs));
+    public void OnClientOp(OsdOp op, IClientLink from) => GetShard(op.Pg).Receive(new OpArrival(op, from, Now.MonotonicMs));
 
     /// <summary>
     /// Fetches past maps for a PG of which this OSD is the primary but has no replica. The request is retried until it is answered.
@@ -172,7 +171,7 @@ public sealed class SimOsdProcess
     public void FetchHistory(FetchMapHistory fetch)
     {
         _histories[fetch.Pg] = fetch.From;
-        _simCluster.Monitor.OnHistoryRequest(_simOsd, fetch.From, maps =>
+        _simCluster.MonitorLink.OnHistoryRequest(_simOsd, fetch.From, maps =>
         {
             if (_histories.Remove(fetch.Pg))
             {
@@ -203,7 +202,7 @@ public sealed class SimOsdProcess
 
     public void OnHeartbeatReply(OsdId peer) => _simHeartbeats.OnReply(peer);
 
-    private void FetchMaps() => _simCluster.Monitor.OnHistoryRequest(_simOsd, Epoch.None, maps =>
+    private void FetchMaps() => _simCluster.MonitorLink.OnHistoryRequest(_simOsd, Epoch.None, maps =>
     {
         StoredPgIndex stored = StoredPgIndex.Load(Environment.Catalog);
         if (!HasMap && maps.Count > 0 && maps[^1].Epoch >= stored.Newest)
@@ -280,7 +279,7 @@ public sealed class SimOsdProcess
         ulong incarnation = ((ulong)_simOsd.ProcessNumber << 32) | (uint)_incarnation;
         uint generation = _simOsd.Generation;
         _simCluster.Network.Send(
-            _simOsd.Address, Address.Monitor, () => _simCluster.Monitor.Boot(_simOsd.Id, uuid, address, incarnation, generation));
+            _simOsd.Address, Address.Monitor, () => _simCluster.MonitorLink.Boot(_simOsd.Id, uuid, address, incarnation, generation));
     }
 
     private void ScheduleTick()

@@ -196,7 +196,7 @@ public sealed class SimShard
         }
         else if (arrival is OpArrival op)
         {
-            Accept(op, op.Op, op.Connection.Client.Rights);
+            Accept(op, op.Op, op.Connection.Rights);
         }
     }
 
@@ -220,7 +220,11 @@ public sealed class SimShard
 
     private void Execute(PgHost host)
     {
-        RecordState(host);
+        if (_simCluster.IsSelfContained)
+        {
+            RecordState(host);
+        }
+
         _executor.Execute(host, _effects);
     }
 

@@ -9,8 +9,6 @@ namespace Cairn.Simulation.Cluster;
 /// <summary>Sends the contents of the OSD's own <see cref="PgStatsTable"/> to the monitor, with the delays of the daemon.</summary>
 public sealed class SimStatsReporter
 {
-    /// <summary>The default of <c>osd_mon_report_interval</c>.</summary>
-    private const long IntervalUs = 5_000_000;
     private const long BatchDelayUs = 50_000;
 
     private readonly SimCluster _simCluster;
@@ -49,8 +47,8 @@ public sealed class SimStatsReporter
             .. _table.CollectForReport(all: false).Where(s => map.Pools.ContainsKey(s.Pg.Pool))
                 .Select(s => s.ToWire(map.Pools[s.Pg.Pool].Size)),
         ];
-        _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () => _simCluster.Monitor.OnStatsReport(osd, pgs));
+        _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () => _simCluster.MonitorLink.OnStatsReport(osd, pgs));
         _dueUs = long.MaxValue;
-        ReportWithin(IntervalUs);
+        ReportWithin(_simCluster.Options.ReportIntervalUs);
     }
 }

@@ -74,11 +74,15 @@ public sealed record ModelObject
         return this with { Data = data, IsStored = stored, Corrupt = Corrupt && size > 0 };
     }
 
+    /// <summary>Counts the bytes at the start that have the same value and the same allocation in both objects.</summary>
+    public int CountEqualLeadingBytes(ModelObject other) =>
+        Math.Min(Data.AsSpan().CommonPrefixLength(other.Data), IsStored.AsSpan().CommonPrefixLength(other.IsStored));
+
     /// <summary>Counts the allocated bytes that differ from those of the next newer clone or the head.</summary>
     public long CountBytesNotSharedWith(ModelObject newer)
     {
         long count = 0;
-        for (int at = 0; at < Data.Length; at++)
+        for (int at = CountEqualLeadingBytes(newer); at < Data.Length; at++)
         {
             count += IsStored[at] && !(at < newer.Data.Length && newer.IsStored[at] && newer.Data[at] == Data[at]) ? 1 : 0;
         }

@@ -143,7 +143,7 @@ public sealed class ModelStore : IObjectCatalog
         List<StoredRange> found = [];
         bool Differs(int at) =>
             at < later.Data.Length ? older.Data[at] != later.Data[at] || older.IsStored[at] != later.IsStored[at] : older.IsStored[at];
-        for (int at = 0; at < older.Data.Length; at++)
+        for (int at = older.CountEqualLeadingBytes(later); at < older.Data.Length; at++)
         {
             int start = at;
             while (at < older.Data.Length && Differs(at))
