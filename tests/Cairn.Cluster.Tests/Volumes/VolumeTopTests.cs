@@ -1,18 +1,23 @@
 using System.Text.Json.Nodes;
-using Cairn.Cluster.Tests.Backups;
+using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
+using Cairn.Cluster.Tests.S3;
 using Cairn.Volumes;
 
 namespace Cairn.Cluster.Tests.Volumes;
 
-[Collection(nameof(BackupFixture))]
-public sealed class VolumeTopTests(BackupFixture fixture)
+/// <summary>The volume must be the busiest one, so this uses a cluster whose tests run one at a time.</summary>
+[Collection(nameof(GatewayFixture))]
+public sealed class VolumeTopTests(GatewayFixture fixture)
 {
     [Fact]
     public async Task Top_shows_the_size_and_the_direction_of_a_volumes_operations()
     {
-        await fixture.Pool.CreateAsync("busy", 1 << 20);
-        await using Volume volume = await fixture.Pool.OpenAsync("busy");
+        await fixture.Cluster.CreatePoolAsync("vms", pgs: 4);
+        await using CairnClient client = await fixture.Cluster.ConnectAsync();
+        VolumePool pool = await VolumePool.OpenAsync(client, "vms");
+        await pool.CreateAsync("busy", 1 << 20);
+        await using Volume volume = await pool.OpenAsync("busy");
         await Hang.UntilAsync(async () =>
         {
             await volume.WriteAsync(0, new byte[8192]);

@@ -1,8 +1,7 @@
 using System.Collections.Concurrent;
-using Cairn.Backups;
 using Cairn.Backups.Stores;
 
-namespace Cairn.Cluster.Tests.Backups;
+namespace Cairn.Backups.Tests;
 
 /// <summary>A target as one process sees it, which can be interrupted before any request.</summary>
 internal sealed class MemoryBackupStore(ConcurrentDictionary<string, byte[]> objects) : IBackupStore

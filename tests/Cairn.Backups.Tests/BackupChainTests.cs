@@ -1,20 +1,19 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
-using Cairn.Backups;
-using Cairn.Backups.Format;
 using Cairn.Client;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
-using Cairn.Volumes;
 using Google.Protobuf;
 
-namespace Cairn.Cluster.Tests.Backups;
+namespace Cairn.Backups.Tests;
 
 /// <summary>Backs up real volumes to a target in memory, and interrupts that at every request.</summary>
-[Collection(nameof(BackupFixture))]
-public sealed class BackupChainTests(BackupFixture cluster) : IAsyncLifetime
+public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<BackupFixture>, IAsyncLifetime
 {
     private const long Segment = SegmentMap.Bytes;
+
+    /// <summary>A simulated disk copies an entire object for each write, but a backup looks for each object of the volume.</summary>
+    private const int ObjectSize = 256 << 10;
 
     private readonly ConcurrentDictionary<string, byte[]> _objects = new();
     private readonly Random _random = new(1);
@@ -29,7 +28,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IAsyncLifetime
 
     private VolumePool Pool => cluster.Pool;
 
-    public async ValueTask InitializeAsync() => _volume = await Pool.CreateAsync($"v{Guid.NewGuid():N}", 3 * Segment);
+    public async ValueTask InitializeAsync() => _volume = await Pool.CreateAsync($"v{Guid.NewGuid():N}", 3 * Segment, ObjectSize);
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
@@ -92,11 +91,11 @@ public sealed class BackupChainTests(BackupFixture cluster) : IAsyncLifetime
     [Fact]
     public async Task A_removal_that_is_killed_at_any_request_is_finished_by_repeating_it()
     {
+        // Each round starts and ends with one backup.
+        await WriteAsync();
+        await BackUpAsync();
         for (int request = 0; ; request++)
         {
-            await WriteAsync();
-            await BackUpAsync();
-            await RemoveAllButNewestAsync();
             await WriteAsync();
             await BackUpAsync();
             string[] old = [.. (await CheckAsync()).SkipLast(1).Select(static backup => backup.Id)];
@@ -142,11 +141,11 @@ public sealed class BackupChainTests(BackupFixture cluster) : IAsyncLifetime
     [Fact]
     public async Task A_backup_at_any_step_of_a_collection_loses_nothing()
     {
+        // Each round starts and ends with one backup.
+        await WriteAsync();
+        await BackUpAsync();
         for (int request = 0, count = 1; request < count; request++)
         {
-            await WriteAsync();
-            await BackUpAsync();
-            await RemoveAllButNewestAsync();
             await WriteAsync();
             await BackUpAsync();
             BackupInfo[] backups = await CheckAsync();

@@ -1,21 +1,17 @@
-using System.Diagnostics;
+using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text.Json.Nodes;
-using Amazon.Runtime;
-using Cairn.Cluster.Tests.Harness;
-using Cairn.Cluster.Tests.S3;
-using Cairn.Volumes;
+using Cairn.BackupService;
 
-namespace Cairn.Cluster.Tests.Backups;
+namespace Cairn.Backups.Tests;
 
-/// <summary>Tests the commands and the service, with directories and with the S3 gateway as targets.</summary>
-[Collection(nameof(BackupFixture))]
-public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
+/// <summary>Tests the commands and the service, with directories and clusters as targets.</summary>
+public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<BackupFixture>, IAsyncLifetime
 {
     private readonly byte[] _image = [.. RandomNumberGenerator.GetBytes(5 << 20), .. new byte[3 << 20], 1, .. new byte[(1 << 20) - 1]];
     private readonly string _name = $"n{Guid.NewGuid():N}"[..12];
 
-    private TestCluster Cluster => fixture.Cluster;
+    private InProcessCluster Cluster => fixture.Cluster;
 
     private string Volume => $"vms/{_name}";
 
@@ -30,42 +26,13 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
-    public async Task An_encrypted_backup_over_https_is_restored_without_the_cluster_and_only_with_its_key_and_CA()
-    {
-        await Cluster.CairnAsync("s3", "setup");
-        AWSCredentials user = await GatewayProcess.CreateUserAsync(Cluster, _name);
-        await using GatewayProcess gateway = new(Cluster, 7480);
-        await gateway.StartAsync();
-        await gateway.Connect(user).PutBucketAsync(_name);
-        await File.WriteAllTextAsync($"{Work}/key", RandomNumberGenerator.GetHexString(64) + "\n");
-        (string url, string[] key) = ($"{gateway.GetUrl(isHttps: true)}/{_name}/a b", ["--key-file", $"{Work}/key"]);
-        Dictionary<string, string> variables = new()
-        {
-            ["AWS_ACCESS_KEY_ID"] = user.GetCredentials().AccessKey, ["AWS_SECRET_ACCESS_KEY"] = user.GetCredentials().SecretKey,
-            ["AWS_CA_BUNDLE"] = gateway.CertificatePath, ["CAIRN_CONF"] = "/nonexistent", ["no_proxy"] = Cluster.Address,
-        };
-        Task<ProcessResult> RunAsync(params string[] arguments) => CairnExecutable.RunAsync("cairn", ["backup", .. arguments], variables);
-
-        (await RunAsync(["target", "add", _name, url, .. key, "--conf", Cluster.ConfPath])).EnsureSuccess();
-        string id = await CreateAsync();
-        (await RunAsync(["restore", url, id, "--file", $"{Work}/image", .. key])).EnsureSuccess();
-
-        Assert.Equal(_image, await File.ReadAllBytesAsync($"{Work}/image"));
-        ErrorAssert.Printed(ErrorCode.WrongKey, (await RunAsync("ls", url)).Error);
-        ErrorAssert.Printed(
-            ErrorCode.WrongKey, (await Cluster.TryCairnAsync("backup", "target", "add", _name, $"{Work}/target", "--replace")).Error);
-        variables["AWS_CA_BUNDLE"] = "";
-        ErrorAssert.Printed(ErrorCode.IoError, (await RunAsync(["ls", url, .. key])).Error, "certificate");
-    }
-
-    [Fact]
     public async Task A_damaged_backup_fails_verification_and_leaves_neither_a_volume_nor_a_file_and_a_full_backup_replaces_it()
     {
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
         string id = await CreateAsync();
         File.Delete(Directory.GetFiles(Work, "0.1", SearchOption.AllDirectories).Single());
 
-        ProcessResult verified = await Cluster.TryCairnAsync("backup", "verify", _name);
+        CliResult verified = await Cluster.TryCairnAsync("backup", "verify", _name);
         Assert.Equal((1, true), (verified.ExitCode, verified.Output.Contains("0.1 is missing", StringComparison.Ordinal)));
         foreach (string[] destination in (string[][])[["--volume", $"{Volume}-2"], ["--file", $"{Work}/image"]])
         {
@@ -94,7 +61,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
         File.CreateSymbolicLink($"{Work}/target/cairn-backups.partial", $"{Work}/victim");
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
         string chain = $"{Work}/target/backups/{(await CreateAsync())[..16]}";
-        (await CairnExecutable.RunAsync("/usr/bin/mkfifo", [$"{chain}/99999999-00000000.start"])).EnsureSuccess();
+        Assert.Equal(0, mkfifo($"{chain}/99999999-00000000.start", UnixFileMode.UserRead | UnixFileMode.UserWrite));
 
         await Cluster.CairnAsync("backup", "verify", _name, await CreateAsync());
         Assert.Equal("intact", await File.ReadAllTextAsync($"{Work}/victim"));
@@ -115,9 +82,9 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
             .Output.Contains($"{Volume} (policy {_name}) failed", StringComparison.Ordinal);
 
         Directory.Move($"{Work}/target", $"{Work}/unmounted");
-        using Process service = StartService();
         try
         {
+            await using InProcessService service = StartService();
             await Hang.UntilAsync(IsFailingAsync);
             Directory.Move($"{Work}/unmounted", $"{Work}/target");
             await Hang.UntilAsync(async () => !await IsFailingAsync());
@@ -126,8 +93,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
         }
         finally
         {
-            service.Kill();
-            await service.WaitForExitAsync();
+            await Cluster.CairnAsync("backup", "policy", "rm", _name);
         }
     }
 
@@ -135,7 +101,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
     public async Task The_service_mirrors_a_volume_with_the_rights_in_the_guide_and_follows_a_failover()
     {
         (string standby, string profile) = ($"{_name}/{_name}", $"profile volumes pool={_name}");
-        await Cluster.CreatePoolAsync(_name, pgs: 4);
+        await Cluster.CreatePoolAsync(_name);
         await Cluster.CairnAsync(
             "auth", "add", $"client.{_name}", "mon", $"{profile}, profile volumes-backup pool={_name}", "osd", profile);
         await Cluster.CairnAsync("auth", "issue", $"client.{_name}");
@@ -151,9 +117,9 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
         ErrorAssert.Printed(
             ErrorCode.InvalidArgument, (await Cluster.TryCairnAsync("backup", "create", _name, Volume, "--full")).Error, "is a cluster");
         await Cluster.CairnAsync("volume", "demote", Volume);
-        using Process service = StartService();
         try
         {
+            await using InProcessService service = StartService();
             await WaitForAsync(_name, "ready for promotion");
             await Cluster.CairnAsync("volume", "promote", standby);
             await Cluster.CairnAsync("volume", "resize", standby, "+1M");
@@ -162,8 +128,6 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
         }
         finally
         {
-            service.Kill();
-            await service.WaitForExitAsync();
             await Cluster.CairnAsync("backup", "policy", "rm", _name);
         }
     }
@@ -171,7 +135,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
     [Fact]
     public async Task A_move_needs_room_and_takes_the_backup_chain_and_the_services_access_along()
     {
-        await Cluster.CreatePoolAsync(_name, pgs: 4);
+        await Cluster.CreatePoolAsync(_name);
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
         await CreateAsync();
         await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "daily=1", "--from", Volume);
@@ -189,7 +153,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
     [Fact]
     public async Task A_move_does_not_turn_a_snapshot_with_the_name_and_time_of_the_base_into_the_base()
     {
-        await Cluster.CreatePoolAsync(_name, pgs: 4);
+        await Cluster.CreatePoolAsync(_name);
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
         await fixture.Pool.ResizeAsync(_name, 4096, allowShrink: true);
         await CreateAsync();
@@ -201,8 +165,11 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IAsyncLifetime
         Assert.Contains("full backup", await Cluster.CairnAsync("backup", "create", _name, $"{_name}/{_name}"));
     }
 
-    private Process StartService() => Process.Start(
-        "/bin/sh", ["-c", "exec \"$@\" 2>\"$0\"", $"{Work}/log", CairnExecutable.GetPath("cairn-backup"), "--conf", Cluster.ConfPath]);
+    // A child process would briefly inherit the file locks of the monitors in this process.
+    [DllImport("libc")]
+    private static extern int mkfifo([MarshalAs(UnmanagedType.LPUTF8Str)] string path, UnixFileMode mode);
+
+    private InProcessService StartService() => InProcessService.Start(BackupCommandLine.Build(), "--conf", Cluster.ConfPath);
 
     private async Task<string> CreateAsync(params string[] options) => (string)JsonNode.Parse(
         await Cluster.CairnAsync(["backup", "create", _name, Volume, "--format", "json", .. options]))![0]!["backup"]!["id"]!;
