@@ -17,7 +17,7 @@ public sealed class GatewayFixture : IAsyncLifetime, ICollectionFixture<GatewayF
     {
         Cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await Cluster.CreatePoolAsync("s3", pgs: 4);
-        await Cluster.CairnAsync("pool", "create", "bulk", "--erasure", "2+1");
+        await Cluster.CairnAsync("pool", "create", "bulk", "--erasure", "2+1", "--pg-num", "4");
         await Cluster.CairnAsync("s3", "setup", "--data-pool", "bulk");
         User = await GatewayProcess.CreateUserAsync(Cluster, "alice");
         Gateways = [new(Cluster, 7480), new(Cluster, 7490)];

@@ -1,10 +1,8 @@
 using Amazon.S3;
 using Amazon.S3.Model;
-using Cairn.Buckets;
 using Cairn.Client;
-using Cairn.Cluster.Tests.Harness;
 
-namespace Cairn.Cluster.Tests.S3;
+namespace Cairn.S3.Tests.Gateway;
 
 /// <summary>Tests multipart uploads, garbage collection and lifecycle rules.</summary>
 public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase(s3)
@@ -138,7 +136,15 @@ public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase
         string piece = Assert.Single(await ListPiecesAsync(cluster));
         await (await OpenDataPoolAsync(cluster)).RemoveAsync(piece);
 
-        Assert.Equal("InternalError", await GetErrorAsync(Client.GetObjectAsync(Name, "k")));
-        await Hang.UntilAsync(GetHealthAsync, health => health.Contains(piece, StringComparison.Ordinal));
+        await using InProcessGateway gateway = await StartReportingGatewayAsync();
+        using AmazonS3Client client = gateway.Connect(S3.User);
+
+        // A failure is reported only for as long as it recurs.
+        await Hang.UntilAsync(async () =>
+        {
+            Assert.Equal("InternalError", await GetErrorAsync(client.GetObjectAsync(Name, "k")));
+            string health = await GetHealthAsync();
+            return health.Contains(piece, StringComparison.Ordinal);
+        });
     }
 }

@@ -2,7 +2,7 @@ using Amazon.S3;
 using Amazon.S3.Model;
 using Cairn.Client;
 
-namespace Cairn.Cluster.Tests.S3;
+namespace Cairn.S3.Tests.Gateway;
 
 /// <summary>Sends the requests with which a client might get around a policy or a quota.</summary>
 public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
@@ -33,7 +33,7 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
     public async Task A_writer_can_neither_publish_an_object_nor_add_to_the_upload_of_another_user()
     {
         await AllowAnyoneAsync("s3:PutObject");
-        using AmazonS3Client eve = S3.Gateways[0].Connect(await GatewayProcess.CreateUserAsync(S3.Cluster, "eve"));
+        using AmazonS3Client eve = S3.Gateways[0].Connect(await InProcessGateway.CreateUserAsync(S3.Cluster, "eve"));
         string id = (await eve.InitiateMultipartUploadAsync(Name, "k")).UploadId;
 
         Assert.Equal("AccessDenied", await SendAsync("PUT", $"k?partNumber=1&uploadId={id}", null));
@@ -89,7 +89,7 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
     [Fact]
     public async Task The_quota_of_a_user_covers_all_buckets_at_once()
     {
-        Amazon.Runtime.AWSCredentials user = await GatewayProcess.CreateUserAsync(S3.Cluster, "carol");
+        Amazon.Runtime.AWSCredentials user = await InProcessGateway.CreateUserAsync(S3.Cluster, "carol");
         using AmazonS3Client carol = S3.Gateways[0].Connect(user), elsewhere = S3.Gateways[1].Connect(user);
         await S3.Cluster.CairnAsync("s3", "quota", "user", "carol", "--max-size", "10");
         await Task.WhenAll(carol.PutBucketAsync("carol1"), carol.PutBucketAsync("carol2"));
@@ -111,9 +111,9 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
     public async Task A_client_that_disconnects_after_its_last_byte_leaves_no_data_without_an_object()
     {
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
-        Buckets.Bucket bucket = await OpenBucketAsync(cluster, new());
+        Bucket bucket = await OpenBucketAsync(cluster, new());
         using CancellationTokenSource connection = new();
-        Buckets.Records.ObjectRecord Disconnect()
+        ObjectRecord Disconnect()
         {
             connection.Cancel();
             return new() { Owner = "alice" };
@@ -133,7 +133,7 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
         await S3.Cluster.CairnAsync("s3", "quota", "bucket", Name, "--max-size", "12000");
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         string piece = Assert.Single(await ListPiecesAsync(cluster));
-        Buckets.Bucket bucket = await OpenBucketAsync(cluster, new());
+        Bucket bucket = await OpenBucketAsync(cluster, new());
 
         // These aborts race with those of the removal, and must not end it early.
         Task removal = Client.DeleteBucketAsync(Name);
@@ -152,7 +152,7 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
     public async Task A_slow_upload_does_not_commit_after_its_user_has_lost_access(string name, string command)
     {
         await AllowAnyoneAsync();
-        Amazon.Runtime.AWSCredentials user = await GatewayProcess.CreateUserAsync(S3.Cluster, name);
+        Amazon.Runtime.AWSCredentials user = await InProcessGateway.CreateUserAsync(S3.Cluster, name);
         using AmazonS3Client client = S3.Gateways[0].Connect(user);
         Uri url = new(await client.GetPreSignedURLAsync(
             new() { BucketName = Name, Key = "k", Verb = HttpVerb.PUT, Expires = DateTime.UtcNow.AddDays(1) }));

@@ -1,8 +1,7 @@
 using Amazon.S3;
 using Amazon.S3.Model;
-using Cairn.Cluster.Tests.Harness;
 
-namespace Cairn.Cluster.Tests.S3;
+namespace Cairn.S3.Tests.Gateway;
 
 /// <summary>Removes what the gateways depend on, and follows the advice of the errors.</summary>
 public sealed class GatewaySetupTests
@@ -10,15 +9,15 @@ public sealed class GatewaySetupTests
     [Fact]
     public async Task S3_recovers_from_the_loss_of_its_client_and_of_a_data_pool()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync();
         await cluster.CreatePoolAsync("s3", pgs: 1);
         await cluster.CreatePoolAsync("first", pgs: 1);
         string[] keys = [Path.Combine(cluster.DataDirectory, "keys0"), Path.Combine(cluster.DataDirectory, "keys1")];
         await cluster.CairnAsync("s3", "setup", "--data-pool", "first", "--output-dir", keys[0]);
-        await cluster.CairnAsync("encryption", "recovery-key", "create", Path.Combine(cluster.DataDirectory, "recovery.key"));
-        await using GatewayProcess gateway = new(cluster, 7480, "--tls-dir", keys[0]);
+        await TestRecoveryKey.InstallAsync(cluster);
+        await using InProcessGateway gateway = new(cluster, 7480, "--tls-dir", keys[0]);
         await gateway.StartAsync();
-        Amazon.Runtime.AWSCredentials user = await GatewayProcess.CreateUserAsync(cluster, "alice");
+        Amazon.Runtime.AWSCredentials user = await InProcessGateway.CreateUserAsync(cluster, "alice");
         using AmazonS3Client client = gateway.Connect(user);
         Task<PutObjectResponse> PutAsync(string key) => client.PutObjectAsync(new()
         {
@@ -32,7 +31,7 @@ public sealed class GatewaySetupTests
         await Hang.UntilAsync(async () => await Record.ExceptionAsync(() => PutAsync("new")) is null);
         string token = await cluster.CairnAsync("auth", "token", "client.s3", "--keep-old");
         await cluster.CairnAsync("auth", "join", token.Trim(), "--output-dir", keys[1]);
-        await using GatewayProcess second = new(cluster, 7490, "--tls-dir", keys[1]);
+        await using InProcessGateway second = new(cluster, 7490, "--tls-dir", keys[1]);
         await second.StartAsync();
         using AmazonS3Client reader = second.Connect(user);
         (await reader.GetObjectAsync("bucket", "new")).Dispose();

@@ -2,11 +2,9 @@ using System.IO.Pipelines;
 using System.Xml.Linq;
 using Amazon.S3;
 using Amazon.S3.Model;
-using Cairn.Buckets;
 using Cairn.Client;
-using Cairn.Cluster.Tests.Harness;
 
-namespace Cairn.Cluster.Tests.S3;
+namespace Cairn.S3.Tests.Gateway;
 
 /// <summary>Gives each test a bucket. The tests run one at a time, because some fill the cluster or collect all garbage.</summary>
 [Collection(nameof(GatewayFixture))]
@@ -36,9 +34,6 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
 
     private protected static async Task<string?> GetErrorAsync(Task request) =>
         ((AmazonS3Exception?)await Record.ExceptionAsync(() => request))?.ErrorCode;
-
-    private protected async Task<bool> IsServingAsync(int gateway) =>
-        await Record.ExceptionAsync(() => Clients[gateway].ListBucketsAsync()) is null;
 
     private protected Task<PutObjectResponse> PutAsync(string key, string body, int gateway = 0) =>
         Clients[gateway].PutObjectAsync(new() { BucketName = Name, Key = key, ContentBody = body });
@@ -106,10 +101,17 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
     /// <summary>Runs a gateway whose days last a second. It would also collect any upload that takes longer.</summary>
     private protected async Task MaintainUntilAsync(Func<Task<bool>> isDone)
     {
-        await using GatewayProcess gateway = new(S3.Cluster, 7500, "--gc-delay", "1s", "--test-day", "1s");
+        await using InProcessGateway gateway = new(S3.Cluster, 7500, "--gc-delay", "1s", "--test-day", "1s");
         await gateway.StartAsync();
         await Hang.UntilAsync(isDone);
-        await gateway.StopAsync();
+    }
+
+    /// <summary>Starts a gateway that reports its problems every second, where the others take 20 seconds.</summary>
+    private protected async Task<InProcessGateway> StartReportingGatewayAsync()
+    {
+        InProcessGateway gateway = new(S3.Cluster, 7500, "--gc-delay", "4s");
+        await gateway.StartAsync();
+        return gateway;
     }
 
     private protected async Task<Bucket> OpenBucketAsync(CairnClient cluster, BucketOptions options)
