@@ -58,8 +58,6 @@ public sealed class CsiCluster : IAsyncLifetime
     public Task<string> AddHostAsync() =>
         AddClientAsync($"k8s-{Interlocked.Increment(ref _hosts)}", "profile volume-host", "profile volume-host");
 
-    public Task<CairnClient> ConnectAsync(string client) => CairnClient.ConnectAsync(CairnClientOptions.FromFile(Cluster.ConfPath, client));
-
     public async Task<string> CreateAsync(string name, long size = 32 * MiB, VolumeCapability? capability = null, string? source = null) =>
         (await Controller.CreateVolumeAsync(Request(name, size, capability, source))).Volume.VolumeId;
 

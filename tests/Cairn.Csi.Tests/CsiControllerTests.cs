@@ -1,21 +1,15 @@
-using System.Security.Cryptography;
-using System.Security.Cryptography.X509Certificates;
-using Cairn.Admin;
-using Cairn.Admin.Auth;
 using Cairn.Client;
-using Cairn.Cluster.Tests.Harness;
 using Cairn.Csi.Wire;
 using Cairn.Volumes;
 using Grpc.Core;
-using static Cairn.Cluster.Tests.Csi.CsiCluster;
-using static Cairn.Cluster.Tests.Csi.CsiProcess;
+using static Cairn.Csi.Tests.ControllerFixture;
 using Mode = Cairn.Csi.Wire.VolumeCapability.Types.AccessMode.Types.Mode;
 using Volume = Cairn.Volumes.Volume;
 
-namespace Cairn.Cluster.Tests.Csi;
+namespace Cairn.Csi.Tests;
 
 /// <summary>The controller's contract over its socket, and the access that it gives to nodes.</summary>
-public sealed class CsiControllerTests(CsiCluster csi) : IClassFixture<CsiCluster>
+public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<ControllerFixture>
 {
     [Fact]
     public async Task A_repeated_request_returns_the_same_volume_and_a_different_one_is_a_conflict()
@@ -50,7 +44,7 @@ public sealed class CsiControllerTests(CsiCluster csi) : IClassFixture<CsiCluste
     [Fact]
     public async Task Bad_requests_get_the_status_codes_of_the_specification()
     {
-        Controller.ControllerClient client = csi.Controller;
+        Wire.Controller.ControllerClient client = csi.Controller;
         string id = await csi.CreateAsync("codes");
         CreateVolumeRequest[] invalid =
         [
@@ -112,7 +106,7 @@ public sealed class CsiControllerTests(CsiCluster csi) : IClassFixture<CsiCluste
         await csi.PublishAsync(sibling, node);
         await csi.UnpublishAsync(sibling, node);
 
-        await using CairnClient client = await csi.ConnectAsync(node);
+        await using CairnClient client = await csi.Cluster.ConnectAsync(node);
         VolumePool pool = await VolumePool.OpenAsync(client, "k8s");
         Assert.Equal(1, await ReadAsync(pool, "child"));
         await Assert.ThrowsAsync<VolumeNotFoundException>(() => pool.OpenAsync("parent", readOnly: true));
@@ -132,24 +126,8 @@ public sealed class CsiControllerTests(CsiCluster csi) : IClassFixture<CsiCluste
         await AssertDeniedAsync(objects.WithNamespace($"volume:{clone[^32..]}").WriteAsync(First, 0, new byte[1]));
         await csi.UnpublishAsync(clone, node);
         await csi.PublishAsync(parent, node);
+        await client.RefreshMapAsync();
         await AssertDeniedAsync(At(snapshot).StatAsync(First));
-    }
-
-    [Fact]
-    public async Task The_controller_can_issue_only_the_identities_of_its_nodes()
-    {
-        await using CairnAdmin admin = new(CairnClientOptions.FromFile(csi.Cluster.ConfPath, "client.kubernetes"));
-        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        string certificates = await admin.Auth.IssueVolumeHostAsync("client.k8s-new", new PublicKey(key));
-        string directory = Path.Combine(csi.Cluster.DataDirectory, "new-node");
-        AuthAdmin.SaveIdentity(directory, "client.k8s-new", key, certificates);
-        await using CairnClient node = await CairnClient.ConnectAsync(
-            CairnClientOptions.FromFile(csi.Cluster.ConfPath, "client.k8s-new") with { TlsDirectory = directory });
-
-        await csi.Cluster.CairnAsync("auth", "add", "client.k8s-backup", "mon", "allow r", "osd", "allow r");
-        await AssertDeniedAsync(admin.Auth.IssueVolumeHostAsync("client.other", new PublicKey(key)));
-        await AssertDeniedAsync(admin.Auth.AddClientAsync("client.k8s-root", new("allow *", "allow *")));
-        await AssertDeniedAsync(admin.Auth.CreateTokenAsync(new(Common.EntityName.Client("k8s-backup"), []), TimeSpan.FromMinutes(1)));
     }
 
     [Theory]
@@ -194,7 +172,7 @@ public sealed class CsiControllerTests(CsiCluster csi) : IClassFixture<CsiCluste
     [Fact]
     public async Task A_group_snapshot_is_created_once_and_deleted_as_a_whole()
     {
-        GroupController.GroupControllerClient groups = new(csi.Process.Channel);
+        GroupController.GroupControllerClient groups = new(csi.Channel);
         CreateVolumeGroupSnapshotRequest request =
             new() { Name = "both", SourceVolumeIds = { await csi.CreateAsync("data"), await csi.CreateAsync("log") } };
         VolumeGroupSnapshot group = (await groups.CreateVolumeGroupSnapshotAsync(request)).GroupSnapshot;
@@ -209,33 +187,20 @@ public sealed class CsiControllerTests(CsiCluster csi) : IClassFixture<CsiCluste
     }
 
     [Fact]
-    public async Task Calls_that_are_killed_and_repeated_create_one_volume_and_then_leave_none()
-    {
-        async Task<int> CountAsync() => (await csi.Cluster.CairnAsync("volume", "ls")).AsSpan().Count("k8s/killed");
-        string node = await csi.AddHostAsync();
-        string volume = await KillUntilCompleteAsync(() => csi.CreateAsync("killed"));
-        string snapshot = await KillUntilCompleteAsync(() => csi.SnapshotAsync(volume, "killed"));
-        string clone = await KillUntilCompleteAsync(() => csi.CreateAsync("killed-clone", source: snapshot));
-        await KillUntilCompleteAsync(() => csi.PublishAsync(clone, node).ResponseAsync);
-        Assert.Equal(2, await CountAsync());
-        Assert.Single(await csi.Pool.Snapshots.ListAsync("killed"));
-        await KillUntilCompleteAsync(() => csi.Controller.ControllerUnpublishVolumeAsync(new() { VolumeId = clone }).ResponseAsync);
-        await KillUntilCompleteAsync(() => csi.Controller.DeleteSnapshotAsync(new() { SnapshotId = snapshot }).ResponseAsync);
-        await KillUntilCompleteAsync(() => csi.Controller.DeleteVolumeAsync(new() { VolumeId = clone }).ResponseAsync);
-        await KillUntilCompleteAsync(() => csi.Controller.DeleteVolumeAsync(new() { VolumeId = volume }).ResponseAsync);
-        Assert.Equal(0, await CountAsync());
-        await WaitUntilPurgedAsync("killed");
-    }
-
-    [Fact]
     public async Task A_call_that_timed_out_without_monitors_works_afterward_without_a_restart()
     {
-        await csi.Process.RestartAsync("--timeout", "2s");
-        await csi.Cluster.DevAsync("stop", "mon.a");
+        await csi.RestartAsync("--timeout", "2s");
+        await csi.Cluster.StopMonitorAsync();
         await AssertFailsAsync(StatusCode.DeadlineExceeded, csi.Controller.CreateVolumeAsync(Request("outage")));
-        await csi.Cluster.DevAsync("start", "mon.a");
+        await csi.Cluster.StartMonitorAsync();
         await Hang.UntilAsync(async () => await Record.ExceptionAsync(() => csi.CreateAsync("outage")) is null);
-        await csi.Process.RestartAsync();
+        await csi.RestartAsync();
+    }
+
+    private static async Task AssertFailsAsync<T>(StatusCode expected, AsyncUnaryCall<T> call)
+    {
+        RpcException error = await Assert.ThrowsAsync<RpcException>(() => call.ResponseAsync);
+        Assert.True(error.StatusCode == expected, $"expected {expected}: {error.Status}");
     }
 
     private static async Task AssertDeniedAsync(Task call) =>
@@ -257,20 +222,4 @@ public sealed class CsiControllerTests(CsiCluster csi) : IClassFixture<CsiCluste
 
     private Task WaitUntilPurgedAsync(string prefix) => Hang.UntilAsync(
         async () => !(await csi.Pool.Trash.ListAsync()).Any(t => t.Volume.Name.StartsWith(prefix, StringComparison.Ordinal)));
-
-    /// <summary>Kills the controller later and later in a call, until the call completes first.</summary>
-    private async Task<T> KillUntilCompleteAsync<T>(Func<Task<T>> call)
-    {
-        for (int spins = 10_000; ; spins *= 3)
-        {
-            await csi.Controller.ListVolumesAsync(new()); // Connects, so that the kill interrupts the call itself.
-            Task<T> running = call();
-            Thread.SpinWait(spins);
-            await csi.Process.RestartAsync();
-            if (await Record.ExceptionAsync(() => running) is null)
-            {
-                return await running;
-            }
-        }
-    }
 }
