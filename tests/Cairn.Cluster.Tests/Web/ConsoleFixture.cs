@@ -15,8 +15,6 @@ public sealed class ConsoleFixture : IAsyncLifetime
 
     internal ConsoleProcess Console { get; private set; } = null!;
 
-    internal string AccessKey { get; private set; } = "";
-
     internal string Backup { get; private set; } = "";
 
     public async ValueTask InitializeAsync()
@@ -50,7 +48,6 @@ public sealed class ConsoleFixture : IAsyncLifetime
         await using (GatewayProcess gateway = new(Cluster, 7480))
         {
             Amazon.Runtime.AWSCredentials key = await GatewayProcess.CreateUserAsync(Cluster, "alice");
-            AccessKey = key.GetCredentials().AccessKey;
             await Cluster.CairnAsync("s3", "user", "set", "alice", "--display-name", Hostile);
             await gateway.StartAsync();
             using AmazonS3Client s3 = gateway.Connect(key);

@@ -1,7 +1,5 @@
 using System.Diagnostics;
 using System.Net;
-using System.Net.Http.Json;
-using System.Text.Json.Nodes;
 using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests.Web;
@@ -47,44 +45,4 @@ internal sealed class ConsoleProcess(TestCluster cluster, int port = 7443, param
         process?.Kill();
         await (process?.WaitForExitAsync() ?? Task.CompletedTask);
     }
-}
-
-internal sealed record ApiReply(HttpStatusCode Status, JsonNode Body, HttpResponseMessage Response)
-{
-    public JsonNode Expect(HttpStatusCode status, string text = "")
-    {
-        Assert.True(Status == status && $"{Body}".Contains(text), $"{Response.RequestMessage!.RequestUri}: {Status} {Body}");
-        return Body;
-    }
-}
-
-/// <summary>A client of the JSON API, with its own cookies.</summary>
-internal sealed class ApiClient(string url) : IDisposable
-{
-    public HttpClient Http { get; } =
-        new(new SocketsHttpHandler { UseProxy = false, SslOptions = { RemoteCertificateValidationCallback = (_, _, _, _) => true } })
-        {
-            BaseAddress = new($"{url}/api/"), Timeout = Hang.Limit, DefaultRequestHeaders = { { "Cairn-Console", "1" } },
-        };
-
-    public Task<ApiReply> RedeemAsync(string link) => PostAsync("session", new JsonObject { ["token"] = link.Split("#login=")[1] });
-
-    public Task<ApiReply> GetAsync(string path) => SendAsync(() => Http.GetAsync(path));
-
-    public Task<ApiReply> PostAsync(string path, JsonNode body) => SendAsync(() => Http.PostAsJsonAsync(path, body));
-
-    public Task<ApiReply> ActAsync(string action, string arguments, string? confirm = null, string? identity = null) => PostAsync(
-        $"actions/{action}",
-        new JsonObject { ["arguments"] = JsonNode.Parse(arguments.Replace('\'', '"')), ["confirm"] = confirm, ["identity"] = identity });
-
-    public void Dispose() => Http.Dispose();
-
-    /// <summary>The console gives up on a slow cluster sooner than a test may.</summary>
-    private static Task<ApiReply> SendAsync(Func<Task<HttpResponseMessage>> send) => Hang.UntilAsync(
-        async () =>
-        {
-            HttpResponseMessage response = await send();
-            return new ApiReply(response.StatusCode, JsonNode.Parse(await response.Content.ReadAsStringAsync())!, response);
-        },
-        static reply => reply.Status != HttpStatusCode.ServiceUnavailable);
 }

@@ -1,22 +1,16 @@
 using System.Buffers.Text;
-using System.Diagnostics;
 using System.Text;
 using System.Text.Json.Nodes;
-using Cairn.Admin;
-using Cairn.Admin.Pools;
-using Cairn.Client;
-using Cairn.Cluster.Tests.Harness;
 using static System.Net.HttpStatusCode;
 
-namespace Cairn.Cluster.Tests.Web;
+namespace Cairn.Web.Tests;
 
 /// <summary>Tests who can log in to the console, and what they can do through its API.</summary>
-[Collection(nameof(BrowserIsolation))]
 public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<ConsoleFixture>
 {
-    private TestCluster Cluster => fixture.Cluster;
+    private InProcessCluster Cluster => fixture.Cluster;
 
-    private ConsoleProcess Console => fixture.Console;
+    private InProcessConsole Console => fixture.Console;
 
     [Fact]
     public async Task A_link_logs_in_once_and_cannot_be_altered()
@@ -34,7 +28,7 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
         (await first.GetAsync("overview")).Expect(OK);
         (await second.RedeemAsync(link)).Expect(Unauthorized, "already been used");
 
-        await using ConsoleProcess restarted = await new ConsoleProcess(Cluster, 7444).StartAsync();
+        await using InProcessConsole restarted = await InProcessConsole.StartAsync(Cluster, 7444);
         using ApiClient third = new(restarted.Url);
         (await third.RedeemAsync(link)).Expect(Unauthorized, "older than the console");
     }
@@ -116,7 +110,7 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
             ["snapshot"] = "vms/db@first", ["new"] = "vms/new", ["target"] = "nas", ["backup"] = fixture.Backup, ["policy"] = "p",
             ["from"] = "vms", ["user"] = "alice", ["key"] = fixture.AccessKey, ["bucket"] = "photos",
         };
-        await Cluster.CairnAsync("osd", "drain", "osd.4");
+        await Cluster.CairnAsync("osd", "drain", "osd.3");
         foreach (JsonNode action in (await viewer.GetAsync("session")).Body["actions"]!.AsArray().Cast<JsonNode>())
         {
             string id = (string)action["id"]!;
@@ -194,86 +188,10 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<Cons
         (await admin.ActAsync(action, arguments, action, identity)).Expect(Conflict, "CONCURRENT_CHANGE");
     }
 
-    /// <summary>The name can also change hands after the console has checked the pool's identity.</summary>
-    [Fact]
-    public async Task The_monitors_spare_a_pool_that_has_taken_the_name_of_a_listed_one()
-    {
-        await using CairnAdmin admin = new(CairnClientOptions.FromFile(Cluster.ConfPath, "client.admin"));
-        await Cluster.CairnAsync("pool", "create", "listed", "--pg-num", "1");
-        PoolInfo listed = (await admin.Pools.ListAsync()).Single(static p => p.Name == "listed");
-        await Cluster.CairnAsync("pool", "rename", "listed", "listed-renamed");
-        await Cluster.CairnAsync("pool", "create", "listed", "--pg-num", "1");
-
-        Func<Task>[] changes = [() => admin.Pools.SetAsync(listed, "size", "2"), () => admin.Pools.RemoveAsync(listed)];
-        foreach (Func<Task> change in changes)
-        {
-            Assert.Equal(ErrorCode.ConcurrentChange, (await Assert.ThrowsAsync<AdminException>(change)).Reason);
-        }
-    }
-
     [Fact]
     public async Task A_mistyped_pool_setting_is_refused()
     {
         using ApiClient admin = await Console.LogInAsync();
         (await admin.ActAsync("pool-set", "{'pool': 'vms', 'setting': 'min-size', 'value': '2'}")).Expect(Conflict, "min_size");
-    }
-
-    [Fact]
-    public async Task The_front_end_agrees_with_the_types_in_the_OpenAPI_document() => (await CairnExecutable.RunAsync(
-        "/bin/sh", ["-c", "cd \"$0\" && npm run --silent check", ConsoleProcess.FrontEnd],
-        new Dictionary<string, string> { ["CAIRN_WEB"] = CairnExecutable.GetPath("cairn-web") })).EnsureSuccess();
-
-    [Fact]
-    public async Task OpenID_Connect_admits_the_listed_users_for_as_long_as_they_are_listed()
-    {
-        (string issuer, string settings) = ($"http://{Cluster.Address}:7000", Path.Combine(Cluster.DataDirectory, "oidc.json"));
-        void Admit(string users)
-        {
-            File.WriteAllText(
-                $"{settings}.new", $$"""{"issuer": "{{issuer}}", "client_id": "c", "client_secret": "s", "users": { {{users}} } }""");
-            File.Move($"{settings}.new", settings, overwrite: true);
-        }
-
-        string[] listed = ["alice", "unverified", "split", "split-array"];
-        Admit(string.Join(',', listed.Select(static u => $"\"{u}@example.com\": \"client.web-viewer\"")));
-        await using ConsoleProcess console = await new ConsoleProcess(Cluster, 7445, "--oidc", settings).StartAsync();
-        string script = $$"""
-            import Provider from 'oidc-provider'
-            new Provider('{{issuer}}', {
-              clients: [{ client_id: 'c', client_secret: 's', redirect_uris: ['{{console.Url}}/oidc/callback'] }],
-              claims: { email: ['email', 'email_verified'] },
-              conformIdTokenClaims: false,
-              findAccount: (_, sub) => ({ accountId: sub, claims: use =>
-                sub.startsWith('split') ? use == 'userinfo' ? { sub, email: `${sub}@example.com` }
-                  : { sub, email_verified: true, ...sub == 'split-array' && { email: [] } }
-                : use == 'userinfo' ? { sub, email: `${sub}@example.com`, email_verified: sub != 'unverified' } : { sub } }),
-            }).listen(7000, '{{Cluster.Address}}', () => console.log('listening'))
-            process.stdin.on('end', process.exit).resume()
-            """;
-        using Process provider = Process.Start(new ProcessStartInfo("node", ["--no-warnings", "--input-type=module", "-e", script])
-        {
-            WorkingDirectory = ConsoleProcess.FrontEnd, RedirectStandardInput = true, RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
-        using StreamWriter keepsItRunning = provider.StandardInput;
-        await Hang.UntilAsync(provider.StandardOutput.ReadLineAsync, static line => line is "listening" or null);
-        await using ConsoleBrowser browser = await ConsoleBrowser.OpenAsync(console.Url);
-        foreach ((string user, string result) in new[]
-        {
-            ("mallory", "is not among the console's users"), ("unverified", "has not verified"), ("split", "without the address"),
-            ("split-array", "without the address"), ("alice", "client.web-viewer"),
-        })
-        {
-            await browser.Page.Context.ClearCookiesAsync();
-            await browser.Page.GetByText("Log in with single sign-on").ClickAsync();
-            await browser.Page.FillAsync("[name=login]", user);
-            await browser.Page.FillAsync("[name=password]", "any");
-            await browser.Page.GetByText("Sign-in").Last.ClickAsync();
-            await browser.Page.GetByText("Continue").ClickAsync();
-            await browser.SeeAsync(result, "body");
-        }
-
-        Admit("");
-        await browser.SeeAsync("Your session has ended");
     }
 }
