@@ -6,3 +6,4 @@ using Xunit.v3;
 [assembly: Parallelization(Mode = ParallelMode.Collections, MaxThreads = 8, Algorithm = ParallelAlgorithm.Conservative)]
 [assembly: TestCollectionOrderer(typeof(SlowestFirst))]
 [assembly: AssemblyFixture(typeof(SharedCluster))]
+[assembly: AssemblyFixture(typeof(ClusterLimit))]

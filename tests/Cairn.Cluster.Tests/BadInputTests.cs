@@ -93,6 +93,7 @@ public sealed class BadInputTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
+    [Soak]
     public async Task A_full_disk_rejects_writes_but_allows_removals(bool areEqual)
     {
         await using TestCluster cluster = await TestCluster.StartAsync(
@@ -180,6 +181,7 @@ public sealed class BadInputTests
 
     /// <summary>Otherwise it would occupy the OSD's request budget forever, and enough such requests would block all clients.</summary>
     [Fact]
+    [Soak]
     public async Task A_request_with_an_impossibly_high_epoch_is_rejected()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);

@@ -4,6 +4,7 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>The cluster log of commands and health changes is durable, regardless of which monitors are running.</summary>
+[Soak]
 public sealed class ClusterLogTests
 {
     [Fact]

@@ -4,6 +4,7 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>A daemon that was killed is reported as crashed until an administrator archives the report.</summary>
+[Soak]
 public sealed class CrashReportTests
 {
     [Fact]

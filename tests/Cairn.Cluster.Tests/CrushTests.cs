@@ -4,6 +4,7 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>Tests editing, replacing and balancing the CRUSH map of a running cluster.</summary>
+[Soak]
 public sealed class CrushTests
 {
     [Fact]

@@ -6,6 +6,7 @@ using Cairn.Hosting.Certificates;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>Problems that need an administrator are reported by name until they are resolved.</summary>
+[Soak]
 public sealed class HealthTests
 {
     [Fact]

@@ -4,6 +4,7 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>Routine administration of hosts and disks, each task with a single command.</summary>
+[Soak]
 public sealed class HostTests
 {
     [Fact]

@@ -22,6 +22,7 @@ namespace Cairn.Cluster.Tests;
 public sealed class KeyTests
 {
     [Fact]
+    [Soak]
     public async Task A_host_joins_without_the_key_of_an_OSD_that_has_come_back()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);
@@ -40,6 +41,7 @@ public sealed class KeyTests
     }
 
     [Fact]
+    [Soak]
     public async Task Adding_a_host_again_needs_confirmation_while_it_has_volumes_open()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
@@ -177,6 +179,7 @@ public sealed class KeyTests
     }
 
     [Fact]
+    [Soak]
     public async Task A_cluster_whose_certificates_have_all_expired_starts_and_then_rotates_its_CA_while_serving()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 1);

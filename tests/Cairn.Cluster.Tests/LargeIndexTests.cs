@@ -4,6 +4,7 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>Tests OSDs whose indexes outgrow their caches, and whose runs are merged meanwhile.</summary>
+[Soak]
 public sealed class LargeIndexTests
 {
     private const int Osds = 2;

@@ -9,6 +9,7 @@ using Grpc.Core;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>An older copy of the monitors' data is restored, as after a disk restore, so their later map history is lost.</summary>
+[Soak]
 public sealed class LostHistoryTests
 {
     private static readonly byte[] Secret = "nobody else's"u8.ToArray();

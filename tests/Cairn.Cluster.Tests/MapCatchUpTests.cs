@@ -10,6 +10,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Cluster.Tests;
 
+[Soak]
 public sealed class MapCatchUpTests
 {
     /// <summary>More epochs than an OSD keeps in memory, and than the monitors keep for a clean cluster.</summary>

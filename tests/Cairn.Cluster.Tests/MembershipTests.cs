@@ -30,6 +30,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Soak]
     public async Task A_new_OSD_receives_its_share_of_PGs_and_an_out_OSD_is_drained()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
@@ -55,6 +56,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Soak]
     public async Task A_dead_OSD_can_be_started_while_others_stay_dead_or_are_removed()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);

@@ -59,6 +59,7 @@ public sealed partial class MetricsTests
     }
 
     [Fact]
+    [Soak]
     public async Task An_OSD_whose_metrics_port_is_in_use_serves_data_and_listens_once_the_port_is_free()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);

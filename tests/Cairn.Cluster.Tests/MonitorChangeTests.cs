@@ -4,6 +4,7 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>Monitors are added and removed under load. Clients and OSDs learn of the changes from the map.</summary>
+[Soak]
 public sealed class MonitorChangeTests
 {
     /// <summary>In the end, none of the monitors in the clients' and OSDs' initial configuration remains.</summary>

@@ -60,6 +60,7 @@ public sealed class ObjectServiceTests(SharedCluster shared)
 
     /// <summary>The reply was lost, other writes pushed the request out of the duplicate detection window, and its primary died.</summary>
     [Fact]
+    [Soak]
     public async Task The_next_primary_does_not_reapply_a_request_that_is_too_old_to_be_recognized()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
@@ -88,6 +89,7 @@ public sealed class ObjectServiceTests(SharedCluster shared)
     }
 
     [Fact]
+    [Soak]
     public async Task Calls_that_are_waiting_for_a_PG_do_not_block_another_pool()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2, "osd_client_message_cap=32");

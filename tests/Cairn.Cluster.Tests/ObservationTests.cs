@@ -10,6 +10,7 @@ namespace Cairn.Cluster.Tests;
 /// <summary>
 /// Tests what an administrator can observe in a running cluster. The parts share one cluster, because starting it takes the most time.
 /// </summary>
+[Soak]
 public sealed class ObservationTests
 {
     [Fact]

@@ -2,6 +2,7 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
+[Soak]
 public sealed class OsdStopTests
 {
     /// <summary>

@@ -11,6 +11,7 @@ namespace Cairn.Cluster.Tests;
 public sealed class PartitionTests
 {
     [Fact]
+    [Soak]
     public async Task Partitioned_hosts_fail_over_and_rejoin_without_data_loss()
     {
         SkipUnlessSupported();
@@ -68,6 +69,7 @@ public sealed class PartitionTests
     }
 
     [Fact]
+    [Soak]
     public async Task An_OSD_that_can_reach_its_peers_but_is_unreachable_stays_down_until_it_is_reachable()
     {
         SkipUnlessSupported();
@@ -89,6 +91,7 @@ public sealed class PartitionTests
     }
 
     [Fact]
+    [Soak]
     public async Task Replication_uses_the_cluster_network_and_an_OSD_that_loses_it_is_down_until_it_returns()
     {
         SkipUnlessSupported();
@@ -116,6 +119,7 @@ public sealed class PartitionTests
     }
 
     [Fact]
+    [Soak]
     public async Task Healthy_OSDs_boot_again_although_the_only_OSD_that_is_up_cannot_reach_them()
     {
         SkipUnlessSupported();

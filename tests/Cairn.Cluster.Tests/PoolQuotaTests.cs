@@ -9,6 +9,7 @@ using Cairn.Security;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>What counts toward a pool's quota, and what still works when the quota is reached.</summary>
+[Soak]
 public sealed class PoolQuotaTests
 {
     private const int MiB = 1 << 20;

@@ -3,6 +3,7 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>The predictions of <c>ok-to-stop</c> match what actually happens.</summary>
+[Soak]
 public sealed class SafetyTests
 {
     [Fact]

@@ -49,6 +49,7 @@ public sealed class ScrubTests
     /// Clients on the OSD's host receive large reads directly from the kernel's memory, so they are the first to check the data.
     /// </summary>
     [Fact]
+    [Soak]
     public async Task A_replica_corrupted_during_reads_is_replaced_and_no_client_sees_bad_data()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2, "osd_store_size=256MiB");

@@ -48,6 +48,7 @@ public sealed class SecretTests
     }
 
     [Fact]
+    [Soak]
     public async Task A_recovery_key_is_written_only_to_a_new_file_and_never_replaced_by_an_old_one()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
@@ -61,6 +62,7 @@ public sealed class SecretTests
     }
 
     [Fact]
+    [Soak]
     public async Task Revoking_a_host_locks_out_its_OSD_but_never_the_quorum()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);

@@ -4,6 +4,7 @@ using Cairn.Maps.Stats;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>Hosts that lose power fail silently: no connection is refused, and each lost host is also one fewer failure reporter.</summary>
+[Soak]
 public sealed class SilenceTests
 {
     [Fact]

@@ -4,6 +4,7 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
+[Soak]
 public sealed class SlowOpsTests
 {
     [Fact]

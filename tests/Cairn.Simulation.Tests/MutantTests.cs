@@ -13,6 +13,7 @@ public sealed class MutantTests
     [InlineData("02-ack-before-replicas")]
     [InlineData("04-past-intervals-ignored")]
     [InlineData("19-uncommitted-read")]
+    [Soak]
     public void An_injected_bug_is_detected(string name)
     {
         SourcePatch patch = MutantSearch.ReadAll(FindRepositoryRoot()).Single(p => p.Name == name);

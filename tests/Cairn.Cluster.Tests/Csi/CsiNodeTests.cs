@@ -8,6 +8,7 @@ using Mode = Cairn.Csi.Wire.VolumeCapability.Types.AccessMode.Types.Mode;
 namespace Cairn.Cluster.Tests.Csi;
 
 /// <summary>The node plugin with real file systems. Most tests replay an incident that users of another CSI driver have reported.</summary>
+[Soak]
 public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
 {
     private const string WriteFile = "dd if=/dev/urandom bs=64k count=4 conv=fsync status=none";

@@ -3,6 +3,7 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests.Csi;
 
 /// <summary>Tests the entry point of the chart's OSD containers. The scenarios are in the script <c>pods</c>.</summary>
+[Soak]
 public sealed class PodTests
 {
     [Fact]

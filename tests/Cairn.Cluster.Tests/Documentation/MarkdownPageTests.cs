@@ -34,8 +34,11 @@ public sealed class MarkdownPageTests
         [[ $(cairn backup status) == *vms/db*standard* && -z $(find /srv/backups -name '*.start') ]]
         """;
 
+    [Fact]
+    public Task The_commands_in_the_README_work() => RunAsync("README.md");
+
     [Theory]
-    [InlineData("README.md")]
+    [Soak]
     [InlineData("docs/operations.md until Check cluster status", "docs/health.md", "docs/keys.md", "docs/linked.md")]
     [InlineData("docs/operations.md until Check cluster status", "docs/backups.md")]
     [InlineData("docs/operations.md until Check cluster status", "docs/virtual-machines.md")]
@@ -44,6 +47,7 @@ public sealed class MarkdownPageTests
     internal static async Task RunAsync(params string[] pages)
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "creating an isolated host requires root");
+        ClusterLimit.RecordStart();
         string root = AppContext.BaseDirectory;
         while (!File.Exists(Path.Combine(root, "Cluster.sln")))
         {
@@ -75,6 +79,7 @@ public sealed class MarkdownPageTests
 }
 
 /// <summary>The longest script has its own class, so that it runs in parallel with the others.</summary>
+[Soak]
 public sealed class OperationsPageTests
 {
     [Fact]

@@ -63,6 +63,7 @@ public sealed class NetworkCluster : IAsyncDisposable
 
     public static async Task<NetworkCluster> StartAsync(int hosts, params string[] settings)
     {
+        ClusterLimit.RecordStart();
         var cluster = new NetworkCluster(hosts);
         try
         {

@@ -23,6 +23,7 @@ public sealed class TestCluster : IAsyncDisposable
 
     public static async Task<TestCluster> StartAsync(int mons = 3, int osds = 4, params string[] settings)
     {
+        ClusterLimit.RecordStart();
         var cluster = new TestCluster();
         try
         {

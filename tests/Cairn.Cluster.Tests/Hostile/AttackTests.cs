@@ -12,6 +12,7 @@ namespace Cairn.Cluster.Tests.Hostile;
 /// One client attacks the cluster while the others must still be served. Here, all attacks run together briefly against low limits.
 /// <c>scripts/soak hostile</c> runs each one separately against the default limits, and prints its impact on other clients.
 /// </summary>
+[Soak]
 public sealed class AttackTests
 {
     private const long MonitorGrowthMax = 256 << 20;

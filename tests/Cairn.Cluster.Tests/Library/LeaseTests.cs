@@ -72,6 +72,7 @@ public sealed class LeaseTests(SharedCluster shared)
     }
 
     [Fact]
+    [Soak]
     public async Task Locks_watches_and_counters_survive_the_death_of_the_primary()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);

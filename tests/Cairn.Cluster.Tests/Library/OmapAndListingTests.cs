@@ -54,6 +54,7 @@ public sealed class OmapAndListingTests(SharedCluster shared)
     }
 
     [Fact]
+    [Soak]
     public async Task Slices_that_are_resumed_by_another_client_after_splits_return_each_object_once()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);

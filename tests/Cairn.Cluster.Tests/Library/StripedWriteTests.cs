@@ -109,6 +109,7 @@ public sealed class StripedWriteTests(SharedCluster shared)
     }
 
     [Fact]
+    [Soak]
     public async Task The_cluster_removes_the_stripe_units_of_a_dead_writer_even_if_they_fill_the_pool_but_not_those_of_a_live_one()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);

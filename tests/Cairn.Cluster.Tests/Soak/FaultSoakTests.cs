@@ -8,6 +8,7 @@ namespace Cairn.Cluster.Tests.Soak;
 /// <summary>
 /// Runs the simulator's workload and linearizability checker against real daemons. <c>scripts/soak cluster</c> runs it for any duration.
 /// </summary>
+[Soak]
 public sealed class FaultSoakTests
 {
     private static readonly TimeSpan RoundMax = TimeSpan.FromSeconds(75);

@@ -8,6 +8,7 @@ using Cairn.Volumes;
 namespace Cairn.Cluster.Tests.Volumes;
 
 /// <summary>Encryption on the network and of volumes. What needs dm-crypt is in 'scripts/soak encryption'.</summary>
+[Soak]
 public sealed class EncryptionTests(EncryptionTests.Fixture volumes) : IClassFixture<EncryptionTests.Fixture>
 {
     private TestCluster Cluster => volumes.Cluster;

@@ -8,6 +8,7 @@ using Cairn.Volumes;
 namespace Cairn.Cluster.Tests.Volumes;
 
 /// <summary>Faults that must be invisible to the users of a volume.</summary>
+[Soak]
 public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeCluster>
 {
     /// <summary>Writes, then stays connected until its standard input is closed.</summary>

@@ -6,6 +6,7 @@ using Cairn.Volumes;
 namespace Cairn.Cluster.Tests.Volumes;
 
 /// <summary>Tests snapshots, clones and diffs of volumes that are in use.</summary>
+[Soak]
 public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeCluster>
 {
     private TestCluster Cluster => volumes.Cluster;

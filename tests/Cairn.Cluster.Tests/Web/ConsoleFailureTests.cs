@@ -4,6 +4,7 @@ namespace Cairn.Cluster.Tests.Web;
 
 /// <summary>Watches a cluster break in a browser.</summary>
 [Collection(nameof(BrowserIsolation))]
+[Soak]
 public sealed class ConsoleFailureTests(ConsoleFixture fixture) : IClassFixture<ConsoleFixture>
 {
     [Fact]

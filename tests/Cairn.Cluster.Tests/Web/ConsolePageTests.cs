@@ -14,6 +14,7 @@ namespace Cairn.Cluster.Tests.Web;
 
 /// <summary>Uses the console in a browser, as an administrator would.</summary>
 [Collection(nameof(BrowserIsolation))]
+[Soak]
 public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<ConsoleFixture>
 {
     internal static readonly string[] Pages =

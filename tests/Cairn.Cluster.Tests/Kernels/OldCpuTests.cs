@@ -1,7 +1,8 @@
 using System.Runtime.InteropServices;
+using Cairn.Cluster.Tests.Harness;
 using Cairn.Linux;
 
-namespace Cairn.Cli.Tests.Kernels;
+namespace Cairn.Cluster.Tests.Kernels;
 
 /// <summary>Runs the executable from <c>scripts/build</c> on emulated CPUs, which reject the instructions that they lack.</summary>
 public sealed class OldCpuTests
@@ -11,11 +12,10 @@ public sealed class OldCpuTests
     [InlineData("SandyBridge")] // It has AVX, but not AVX2.
     public async Task The_native_executable_computes_the_same_placements_on_an_old_CPU(string cpu)
     {
-        string directory = Environment.GetEnvironmentVariable("CAIRN_PROGRAMS") ?? AppContext.BaseDirectory;
-        Assert.SkipWhen(File.Exists(Path.Combine(directory, "cairn.dll")), "the JIT compiler adapts the managed build to the CPU");
+        Assert.SkipWhen(File.Exists(CairnExecutable.GetPath("cairn.dll")), "the JIT compiler adapts the managed build to the CPU");
         Assert.SkipUnless(RuntimeInformation.ProcessArchitecture == Architecture.X64, "the executable is not built for x86-64");
-        string map = Path.Combine(Repository.Root, "tests/Cairn.Cli.Tests/Kernels/uneven.crush");
-        string[] command = [Path.Combine(directory, "cairn"), "crush", "test", "-i", map, "--num-rep", "3", "--show-mappings"];
+        string map = Path.Combine(AppContext.BaseDirectory, "Kernels/uneven.crush");
+        string[] command = [CairnExecutable.GetPath("cairn"), "crush", "test", "-i", map, "--num-rep", "3", "--show-mappings"];
         using CancellationTokenSource limit = new(Hang.Limit);
 
         // QEMU keeps a record for each page of the address space that the garbage collector reserves, so the heap is limited to 256 MiB.
