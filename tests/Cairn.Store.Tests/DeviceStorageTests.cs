@@ -10,12 +10,6 @@ using Cairn.Store.Tools;
 namespace Cairn.Store.Tests;
 
 /// <summary>Tests a store on a raw device, represented by a regular file or the only file of a simulated disk.</summary>
-/// <remarks>
-/// No other test may run concurrently. Until losetup has been executed, its process shares all open files and their locks, so a store that
-/// another test has just closed would still be locked.
-/// </remarks>
-[Collection(nameof(DeviceStorageTests))]
-[CollectionDefinition(nameof(DeviceStorageTests), DisableParallelization = true)]
 public sealed class DeviceStorageTests
 {
     /// <param name="loop">Whether to use a block device, if a loop device is available.</param>

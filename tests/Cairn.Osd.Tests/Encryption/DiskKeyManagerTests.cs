@@ -11,9 +11,6 @@ using Google.Protobuf;
 namespace Cairn.Osd.Tests.Encryption;
 
 /// <summary>Runs the real cryptsetup on files, which needs no device mapper.</summary>
-/// <remarks>These run alone. Until a child process executes cryptsetup, it keeps the file locks that other tests have released.</remarks>
-[CollectionDefinition(nameof(DiskKeyManagerTests), DisableParallelization = true)]
-[Collection(nameof(DiskKeyManagerTests))]
 public sealed class DiskKeyManagerTests : IAsyncLifetime
 {
     private static readonly RecoveryKey Recovery = RecoveryKey.Generate();

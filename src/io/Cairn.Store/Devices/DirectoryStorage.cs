@@ -80,7 +80,11 @@ internal sealed class DirectoryStorage : IBlockStorage
 
     public void SyncDirectory(string directory) => Posix.SyncDirectory(GetPath(directory));
 
-    public void Dispose() => _lock.Dispose();
+    public void Dispose()
+    {
+        Posix.Unlock(_lock);
+        _lock.Dispose();
+    }
 
     private string GetPath(string name) => name.Length == 0 ? _root : Path.Combine(_root, name);
 }

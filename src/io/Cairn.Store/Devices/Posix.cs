@@ -35,6 +35,7 @@ internal static class Posix
     private const int MadviseHugePage = 14;
     private const int AdviseDontNeed = 4;
     private const int LockExclusiveNonBlocking = 2 | 4;
+    private const int LockRelease = 8; // LOCK_UN
     private const int ReadableWritable = 1 | 2;
     private const int PrivateAnonymous = 0x02 | 0x20;
     private const int SeekEnd = 2;
@@ -140,6 +141,21 @@ internal static class Posix
 
         int error = Marshal.GetLastPInvokeError();
         return error == WouldBlock ? false : throw CreateException("flock", name, error);
+    }
+
+    /// <summary>
+    /// Releases the lock of a file that is about to be closed. Closing alone is not enough: a child process that another thread is starting
+    /// shares the descriptor, and thus the lock, until it executes its program.
+    /// </summary>
+    public static void Unlock(SafeFileHandle file)
+    {
+        if (file.IsClosed)
+        {
+            return;
+        }
+
+        // If this fails, the lock is still released with the last descriptor.
+        _ = Libc.flock(file, LockRelease);
     }
 
     /// <summary>Returns the size of a file or block device in bytes.</summary>

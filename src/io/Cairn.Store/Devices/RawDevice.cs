@@ -40,7 +40,7 @@ internal sealed class RawDevice : IBlockFile
         }
         catch
         {
-            _handle.Dispose();
+            Dispose();
             throw;
         }
     }
@@ -95,7 +95,11 @@ internal sealed class RawDevice : IBlockFile
 
     public void Sync() => _file.Sync();
 
-    public void Dispose() => _file.Dispose();
+    public void Dispose()
+    {
+        Posix.Unlock(_handle);
+        _file.Dispose();
+    }
 
     private void ThrowIfBeyondEnd(long end)
     {
