@@ -124,10 +124,26 @@ public sealed class IndexTests : IDisposable
     public void A_read_error_during_a_merge_leaves_the_runs_unchanged()
     {
         WriteTwoRunsAndRestart();
+        var runs = _engine.Manifest.Runs;
+        IOException injected = new("injected");
         int reads = 0;
-        _storage.Fault = (call, _) => _ = call == DiskCall.Read && ++reads == 2 ? throw new IOException("injected") : "";
+        _storage.Fault = (call, _) =>
+        {
+            if (call != DiskCall.Read)
+            {
+                return;
+            }
 
-        Assert.ThrowsAny<Exception>(Merge);
+            reads++;
+            if (reads == 2)
+            {
+                throw injected;
+            }
+        };
+
+        StoreFailedException failure = Assert.Throws<StoreFailedException>(Merge);
+        Assert.Same(injected, failure.GetBaseException());
+        Assert.Equal(runs, _engine.Manifest.Runs);
 
         _storage.Fault = null;
         Restart();
