@@ -2,6 +2,7 @@ using Cairn.Buckets;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
 using Cairn.Client;
+using Cairn.Objects.Operations;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
@@ -87,9 +88,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             await MaintainAsync(store);
             await foreach (ListedObject left in store.Pool.ListAllObjectsAsync())
             {
-                // A gateway that resumes after its work was collected, and is then killed, can leave a piece or an empty index object.
-                bool isEmpty = left.Namespace != "" || (await store.Pool.GetOmapRangeAsync(left.Name, "$", 1)).Entries.Count == 0;
-                Expect(left.Name is "catalog" or "maintenance" || (_mayLeak && isEmpty), "everything is collected", $"{left.Name} remains");
+                Expect(await MayRemainAsync(store, left), "everything is collected", $"{left.Name} remains");
             }
         });
     }
@@ -109,6 +108,36 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
 
     private async Task<BucketStore> OpenAsync(ClientProcess process) =>
         new(process.Client, await process.Client.OpenPoolAsync("sim"), _options);
+
+    /// <summary>A gateway that resumes after its work was collected, and then fails, can leave a piece or an empty index.</summary>
+    private async Task<bool> MayRemainAsync(BucketStore store, ListedObject left)
+    {
+        if (left.Name is "catalog" or "maintenance")
+        {
+            return true;
+        }
+
+        if (!_mayLeak)
+        {
+            return false;
+        }
+
+        bool isPiece = left.Namespace != "";
+        if (isPiece)
+        {
+            return WasWrittenAfterRemoval(left.Name);
+        }
+
+        var page = await store.Pool.GetOmapRangeAsync(left.Name, "$", 1);
+        return page.Entries.Count == 0;
+    }
+
+    /// <summary>Whether a write of the piece reached its PG after a request to remove it.</summary>
+    private bool WasWrittenAfterRemoval(string piece) => _cluster.Requests
+        .Where(request => request.Op.Object?.Name == piece)
+        .SelectMany(static request => request.Op.Steps)
+        .SkipWhile(static step => step is not RemoveOp)
+        .Any(static step => step is WriteOp or WriteFullOp);
 
     private void Expect(bool holds, string rule, string detail) => _violations.AddRange(holds ? [] : [new(rule, detail)]);
 
