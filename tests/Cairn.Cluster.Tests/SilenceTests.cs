@@ -8,7 +8,7 @@ namespace Cairn.Cluster.Tests;
 public sealed class SilenceTests
 {
     [Fact]
-    public async Task Hosts_that_fail_silently_together_are_soon_marked_down_and_the_rest_keep_serving()
+    public async Task Hosts_that_fail_silently_together_are_marked_down_and_the_rest_keep_serving()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, Timers.FailureDetection);
         await cluster.CreatePoolAsync("data", size: 2);

@@ -125,7 +125,7 @@ public sealed class MonitorStartupTests
     }
 
     [Fact]
-    public async Task SIGTERM_stops_a_monitor_cleanly_within_ten_seconds()
+    public async Task SIGTERM_stops_a_monitor_cleanly()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1);
         MonitorProcess process = quorum.GetProcess("a");

@@ -31,7 +31,7 @@ public sealed class QuorumTests
     }
 
     [Fact]
-    public async Task The_others_recover_within_seconds_after_the_leader_is_killed()
+    public async Task The_others_recover_after_the_leader_is_killed()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         CommandResult before = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));

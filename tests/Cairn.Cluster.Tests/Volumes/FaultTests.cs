@@ -235,7 +235,7 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
     }
 
     [Fact]
-    public async Task File_systems_of_one_TiB_are_created_quickly_and_survive_a_restart_of_all_OSDs()
+    public async Task File_systems_of_one_TiB_are_created_and_survive_a_restart_of_all_OSDs()
     {
         Assert.SkipUnless(
             Environment.UserName == "root" && File.Exists("/dev/fuse") && File.Exists("/dev/loop-control"),

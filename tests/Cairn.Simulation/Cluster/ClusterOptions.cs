@@ -1,3 +1,4 @@
+using Cairn.Monitor.State.Liveness;
 using Cairn.Pg;
 using Cairn.Simulation.Network;
 using Cairn.Simulation.Stores;
@@ -32,6 +33,9 @@ public sealed record ClusterOptions
 
     /// <summary><c>mon_osd_down_out_interval</c>.</summary>
     public long DownOutIntervalUs { get; init; } = 15_000_000;
+
+    /// <summary>The monitors' options for marking OSDs down and out. If null, they are derived from the times above.</summary>
+    public LivenessOptions? Liveness { get; init; }
 
     /// <summary>The minimum delay from a change at the monitor to the epoch that contains it.</summary>
     public long ProposeMinUs { get; init; } = 20_000;

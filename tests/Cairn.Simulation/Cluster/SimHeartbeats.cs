@@ -1,77 +1,87 @@
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Liveness;
+using Cairn.Osd.Heartbeats;
 using Cairn.Simulation.Network;
 
 namespace Cairn.Simulation.Cluster;
 
-/// <summary>Pings every OSD that is up, reports those that do not reply within the grace period, and reports its own statistics.</summary>
+/// <summary>Pings every OSD that is up, and reports its own statistics and the failures that the product's table finds.</summary>
+/// <remarks>A silent peer is reported with the next ping, which is up to one interval later than a real OSD reports it.</remarks>
 public sealed class SimHeartbeats(SimCluster simCluster, SimOsd simOsd, SimOsdProcess process)
 {
-    private readonly Dictionary<OsdId, (string Address, long SinceUs)> _lastReply = [];
-    private readonly HashSet<OsdId> _reported = [];
+    private readonly HeartbeatTable _table = new(simCluster.Options.HeartbeatGraceUs / 1000, simCluster.Options.HeartbeatIntervalUs / 1000);
+
+    private long NowMs => simCluster.Events.NowMs;
 
     public OsdStat Describe() => new()
     {
-        Osd = simOsd.Id.Value, UpFrom = process.UpFrom.Value, HeartbeatPeers = { _lastReply.Keys.Select(static o => o.Value).Order() },
+        Osd = simOsd.Id.Value, UpFrom = process.UpFrom.Value, HeartbeatPeers = { _table.Peers.Select(static o => o.Value) },
     };
 
     public void SendHeartbeats()
     {
-        long now = simCluster.Events.NowUs;
         OsdStat stat = Describe();
         simCluster.Network.Send(simOsd.Address, Address.Monitor, () => simCluster.MonitorLink.OnStatsReport(stat, []));
-        for (int i = 0; i < process.Map.Osds.Length; i++)
+        _table.SetPeers(ListPeers(), NowMs);
+        _table.RecordPing(NowMs);
+        foreach (OsdId peer in _table.Peers)
         {
-            var peer = new OsdId(i);
-            if (peer == simOsd.Id || process.Map.GetOsd(peer) is not { Up: true } state)
-            {
-                _lastReply.Remove(peer);
-                _reported.Remove(peer);
-                continue;
-            }
+            Ping(peer, process.Map.GetOsd(peer)!.DataAddress);
+        }
 
-            if (!_lastReply.TryGetValue(peer, out var lastReply) || lastReply.Address != state.DataAddress)
-            {
-                _lastReply[peer] = lastReply = (state.DataAddress, now);
-            }
+        ReportFailures();
+    }
 
-            Ping(peer, state.DataAddress);
-            if (now - lastReply.SinceUs > simCluster.Options.HeartbeatGraceUs)
+    public void OnConnectionRefused(OsdId peer)
+    {
+        bool isNewFailure = _table.RecordConnectionRefused(peer, process.Map.GetOsd(peer)!.UpFrom);
+        if (isNewFailure)
+        {
+            ReportFailures();
+        }
+    }
+
+    private IEnumerable<(OsdId Osd, Epoch UpFrom)> ListPeers()
+    {
+        foreach (SimOsd peer in simCluster.Osds)
+        {
+            if (peer != simOsd && process.Map.GetOsd(peer.Id) is { Up: true } state)
             {
-                _reported.Add(peer);
-                Report(peer, state.UpFrom, FailureKind.NoResponse);
+                yield return (peer.Id, state.UpFrom);
             }
         }
     }
 
-    public void OnReply(OsdId peer)
+    private void OnReply(OsdId peer, long pingSentMs)
     {
-        if (!_lastReply.TryGetValue(peer, out var lastReply))
+        bool shouldRetract = _table.RecordReply(peer, pingSentMs);
+        if (shouldRetract && process.Map.GetOsd(peer) is { Up: true } state)
         {
-            return;
-        }
-
-        _lastReply[peer] = (lastReply.Address, simCluster.Events.NowUs);
-        if (_reported.Remove(peer))
-        {
-            if (process.Map.GetOsd(peer) is { Up: true } state)
-            {
-                Report(peer, state.UpFrom, FailureKind.StillAlive);
-            }
+            Report(peer, state.UpFrom, FailureKind.StillAlive, failedForMs: 0);
         }
     }
 
-    private void Report(OsdId peer, Epoch upFrom, FailureKind kind)
+    private void ReportFailures()
     {
-        var report = new FailureReport(simOsd.Id, process.UpFrom, peer, upFrom, kind, simCluster.Options.HeartbeatGraceUs / 1000);
-        simCluster.Network.Send(simOsd.Address, Address.Monitor, () => simCluster.Monitor.OnFailureReport(report));
+        foreach (PeerFailure failure in _table.GetFailures(NowMs))
+        {
+            FailureKind kind = failure.ConnectionRefused ? FailureKind.ConnectionRefused : FailureKind.NoResponse;
+            Report(failure.Osd, failure.UpFrom, kind, failure.FailedForMs);
+        }
+    }
+
+    private void Report(OsdId peer, Epoch upFrom, FailureKind kind, long failedForMs)
+    {
+        var report = new FailureReport(simOsd.Id, process.UpFrom, peer, upFrom, kind, failedForMs);
+        simCluster.Network.Send(simOsd.Address, Address.Monitor, () => simCluster.MonitorLink.OnFailureReport(report));
     }
 
     private void Ping(OsdId peer, string address)
     {
         SimOsd other = simCluster.Osds[peer.Value];
         int life = simOsd.ProcessNumber;
+        long sentMs = NowMs;
         simCluster.Network.Send(simOsd.Address, other.Address, () => other.Run(() =>
         {
             if (other.Process!.NetworkAddress != address)
@@ -83,7 +93,7 @@ public sealed class SimHeartbeats(SimCluster simCluster, SimOsd simOsd, SimOsdPr
             {
                 if (simOsd.ProcessNumber == life)
                 {
-                    process.OnHeartbeatReply(peer);
+                    OnReply(peer, sentMs);
                 }
             }));
         }));

@@ -44,7 +44,7 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     public SimMonitor(SimCluster simCluster)
     {
         _simCluster = simCluster;
-        _liveness = new LivenessOptions
+        _liveness = simCluster.Options.Liveness ?? new LivenessOptions
         {
             DownOutIntervalMs = simCluster.Options.DownOutIntervalUs / 1000,
             ReportLifetimeMs = 2 * simCluster.Options.HeartbeatGraceUs / 1000,

@@ -200,7 +200,7 @@ public sealed class SimOsdProcess
 
     public OsdStat Describe() => _simHeartbeats.Describe();
 
-    public void OnHeartbeatReply(OsdId peer) => _simHeartbeats.OnReply(peer);
+    public void OnConnectionRefused(OsdId peer) => _simHeartbeats.OnConnectionRefused(peer);
 
     private void FetchMaps() => _simCluster.MonitorLink.OnHistoryRequest(_simOsd, Epoch.None, maps =>
     {

@@ -142,8 +142,7 @@ internal sealed class RaftNode : IAsyncDisposable
             // All monitors get the same heartbeat interval: a fraction of the common election timeout.
             HeartbeatThreshold = 0.4 * settings.ElectionTimeoutMs / lower,
             RequestTimeout = RequestTimeout,
-            // An election waits up to twice this long for a hung monitor.
-            ConnectTimeout = TimeSpan.FromMilliseconds(settings.ElectionTimeoutMs / 2),
+            ConnectTimeout = settings.ConnectTimeout,
             ConfigurationStorage = storage,
             LoggerFactory = logs,
         };

@@ -23,6 +23,9 @@ internal sealed record RaftSettings(
     /// <summary>Replaces outdated addresses in the monitor map.</summary>
     public Func<MonitorMap, MonitorMap> Relocate { get; init; } = static map => map;
 
+    /// <summary>The timeout for connecting to a peer. An election waits up to twice this long for a hung monitor.</summary>
+    public TimeSpan ConnectTimeout => TimeSpan.FromMilliseconds(ElectionTimeoutMs / 2);
+
     /// <summary>
     /// Gives each monitor its own election timeout, well apart from the others'. If two stand at the same moment, neither wins, and an
     /// election that waits for a hung monitor takes twice as long.
