@@ -10,7 +10,7 @@ from processes import BenchError, memory_mib, run
 class Cairn:
     name = "cairn"
 
-    def __init__(self, bin_dir, directory, osds=3, monitors=1, settings=(), read_order="random", erasure=False):
+    def __init__(self, bin_dir, directory, osds=3, monitors=1, settings=(), erasure=False):
         self.erasure = erasure
         self.stopped = 0
         self.executable = str(Path(bin_dir) / "cairn")
@@ -18,7 +18,6 @@ class Cairn:
         self.osds = osds
         self.monitors = monitors
         self.settings = list(settings)
-        self.read_order = read_order
 
     def start(self):
         """Creates a cluster with a pool of 64 PGs. Returns the seconds until all PGs are clean."""
@@ -54,15 +53,7 @@ class Cairn:
         return self.write(size, in_flight, seconds, name, objects, warm_up)
 
     def read(self, size, in_flight, seconds, name, warm_up=0):
-        return self._bench("read", "--name", name, "--pattern", self.read_order, in_flight=in_flight, seconds=seconds, warm_up=warm_up)
-
-    def read_from_disk(self, op_size, in_flight, seconds, name):
-        """Reads random extents after evicting the stores from the page cache. There is no warm-up, which would fill the caches."""
-        for path in filter(Path.is_file, self.directory.rglob("*")):
-            with open(path, "rb") as file:
-                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        return self._bench(
-            "read", "--name", name, "--op-size", op_size, "--pattern", "random", in_flight=in_flight, seconds=seconds, warm_up=0)
+        return self._bench("read", "--name", name, "--pattern", "random", in_flight=in_flight, seconds=seconds, warm_up=warm_up)
 
     def check(self):
         """Verifies all data on all OSDs with a deep scrub, which fails if any replica is wrong."""

@@ -10,7 +10,7 @@ START, MEMORY = "startup time to healthy, s", "peak OSD memory, MiB"
 
 class Workload(NamedTuple):
     title: str
-    kind: str  # "write" (overwrites), "read", or "cold" (random 4 KiB reads from uncached objects).
+    kind: str  # "write" (overwrites) or "read".
     size: int
     in_flight: int
     objects: str  # The object name prefix. The objects are written before the first workload that uses them.
@@ -40,8 +40,6 @@ def measure(cluster, workloads, fill, seconds, warm_up, results):
             if work.kind == "write":
                 results[work.title].append(
                     cluster.overwrite(work.size, work.in_flight, seconds, work.objects, filled[work.objects], warm_up))
-            elif work.kind == "cold":
-                results[work.title].append(cluster.read_from_disk(K4, work.in_flight, seconds, work.objects))
             else:
                 results[work.title].append(cluster.read(work.size, work.in_flight, seconds, work.objects, warm_up))
         cluster.check()

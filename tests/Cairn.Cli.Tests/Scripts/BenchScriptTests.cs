@@ -8,7 +8,7 @@ namespace Cairn.Cli.Tests.Scripts;
 public sealed class BenchScriptTests
 {
     [Theory]
-    [InlineData("versus", "c0ffee", "this tree")]
+    [InlineData("versus", "c0ffee", "allocated bytes per operation")]
     [InlineData("vs-ceph", "--quick", "Ceph")]
     public async Task A_comparison_script_produces_its_table(string script, string argument, string column)
     {
