@@ -12,8 +12,7 @@ public sealed record VolumeSnapshot
     public required long Id { get; init; }
 
     /// <summary>
-    /// For a named snapshot, the ID with which it was created. A move to another pool changes only <see cref="Id"/>, if the cluster is at
-    /// feature level 17 or later.
+    /// For a named snapshot, the ID with which it was created. A move to another pool changes only <see cref="Id"/>.
     /// </summary>
     public long OriginalId { get; init; }
 

@@ -113,7 +113,7 @@ public readonly record struct StoreUsage(long TotalBytes, long UsedBytes, long D
     public double UsedRatio => TotalBytes == 0 ? 1 : (double)UsedBytes / TotalBytes;
 }
 
-/// <summary>Bytes in a pooled array. The receiver owns the buffer, and must dispose or abandon it exactly once.</summary>
+/// <summary>Bytes in a pooled array. The receiver owns the buffer, and must dispose it exactly once.</summary>
 public sealed class StoreBuffer(byte[] array, int start, int length, Action<byte[]> release) : IDisposable
 {
     private Action<byte[]>? _release = release;

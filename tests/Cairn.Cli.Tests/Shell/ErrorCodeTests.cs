@@ -42,7 +42,7 @@ public sealed partial class ErrorCodeTests
         | client library | `CairnException.Code` and `VolumeException.Code` |
         | gRPC | in the `cairn-error-code` trailer, if it is more specific than the status code; some replies have its number |
 
-        New releases may add codes. Errors from an older daemon have a general code, such as `REFUSED` or `NOT_FOUND`.
+        New releases may add codes.
         The third column of the following table is the exit status of the `cairn` command.
         This page is generated from `ErrorCode.cs`. To regenerate it, run `CAIRN_REWRITE_DOCS=1 scripts/test Cli`.
 

@@ -24,7 +24,10 @@ public sealed class UnsupportedFeatureLevelException(ErrorCode code, string mess
     {
         if (level < FeatureLevel.Oldest)
         {
-            throw CreateTooOld(level, "it was written by a version older than 0.1");
+            throw new UnsupportedFeatureLevelException(
+                ErrorCode.NotSupported,
+                $"cannot read the monitor's data at feature level {level}: it was written by a version older than 0.1. "
+                + "Nothing was changed; run the version that wrote it, and copy the data to a new cluster");
         }
 
         if (level != FeatureLevel.TestOnly)
@@ -33,7 +36,7 @@ public sealed class UnsupportedFeatureLevelException(ErrorCode code, string mess
         }
     }
 
-    internal static UnsupportedFeatureLevelException CreateTooOld(uint level, string reason) => new(
+    internal static UnsupportedFeatureLevelException CreateNotReplayable(uint level, string reason) => new(
         ErrorCode.NotSupported,
         $"cannot read the monitor's data at feature level {level}: {reason}. Nothing was changed; start all monitors with release 0.1, "
         + "run 'cairn mon backup FILE', and use 'cairn-mon restore' of this release with that file and an empty data directory");

@@ -76,7 +76,7 @@ internal static class ProvisionalLevel
         ChangeResult result = apply(reduced);
         if (MayHaveHadOtherEffect(command, result))
         {
-            throw UnsupportedFeatureLevelException.CreateTooOld(
+            throw UnsupportedFeatureLevelException.CreateNotReplayable(
                 Level, $"the log has a {command.ActionCase} command from before all monitors of the new cluster had started");
         }
 

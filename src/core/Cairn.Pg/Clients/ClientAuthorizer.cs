@@ -44,7 +44,7 @@ public static class ClientAuthorizer
         {
             return CreateRejection(
                 op, OpStatus.PermissionDenied,
-                "the name 'volumes' is reserved for the monitors in a pool with volumes; to manage volumes, upgrade this client");
+                "the name 'volumes' is reserved for the monitors in a pool with volumes; use another name");
         }
 
         return map.GetFenceReason(op.Pg.Pool, written.Namespace, client.Entity, op.Id.Client, op.StartEpoch) is { } fence

@@ -231,7 +231,6 @@ internal sealed class ClientOpDispatcher
 
     private void StartOp(WaitingOp op)
     {
-        // The identity is not checked on arrival, because an OSD that has just been upgraded may only learn it when it boots.
         if (op.Op.PoolIdentity != 0 && op.Op.PoolIdentity != _pg.Map.GetPoolIdentity(_pg.Id.Pool))
         {
             _replies.Send(op, OpStatus.NoSuchPool, Eversion.Zero, [], $"pool ID {_pg.Id.Pool} refers to another pool in the client's map");

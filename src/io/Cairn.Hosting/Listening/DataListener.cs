@@ -304,7 +304,7 @@ public sealed class DataListener : IAsyncDisposable
         {
             if (handshaker.IsPeerModeTooWeak)
             {
-                _options.RejectionLog.Record($"a client at {remote.Host} does not use the secure mode; upgrade it, or set its ms_mode");
+                _options.RejectionLog.Record($"a client at {remote.Host} does not use the secure mode; set its ms_mode");
             }
 
             handshaker.Abort();
