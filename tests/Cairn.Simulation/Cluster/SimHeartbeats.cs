@@ -74,7 +74,7 @@ public sealed class SimHeartbeats(SimCluster simCluster, SimOsd simOsd, SimOsdPr
     private void Report(OsdId peer, Epoch upFrom, FailureKind kind, long failedForMs)
     {
         var report = new FailureReport(simOsd.Id, process.UpFrom, peer, upFrom, kind, failedForMs);
-        simCluster.Network.Send(simOsd.Address, Address.Monitor, () => simCluster.MonitorLink.OnFailureReport(report));
+        simCluster.Network.Send(simOsd.Address, Address.Monitor, () => simCluster.Monitor.OnFailureReport(report));
     }
 
     private void Ping(OsdId peer, string address)
