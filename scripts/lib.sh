@@ -83,13 +83,20 @@ need_grpc_python() {
 
 # Installs the packages of the Node.js samples in artifacts/node.
 need_grpc_node() {
-    need node nodejs npm npm
+    need node nodejs npm npm jq jq
     local into=$ROOT/artifacts/node
     cmp -s "$ROOT/docs/samples/package-lock.json" "$into/installed" && return
     mkdir -p "$into"
-    cp "$ROOT"/docs/samples/package{,-lock}.json "$into"
+    cp "$ROOT/docs/samples/package.json" "$into"
+    # The lock file names no registry. Without the address of each archive, npm spends a minute reading the packages' release histories.
+    jq --arg registry "$(npm config get registry)" '
+        .packages |= with_entries(
+            (.key | sub(".*node_modules/"; "")) as $name
+            | "\($name | sub(".*/"; ""))-\(.value.version).tgz" as $file
+            | if $name == "" then . else .value.resolved = "\($registry | rtrimstr("/"))/\($name)/-/\($file)" end)' \
+        "$ROOT/docs/samples/package-lock.json" >"$into/package-lock.json"
     npm ci --prefix "$into" --ignore-scripts --no-audit --no-fund --loglevel error >/dev/null
-    cp "$into/package-lock.json" "$into/installed"
+    cp "$ROOT/docs/samples/package-lock.json" "$into/installed"
 }
 
 # Linking a native executable requires gcc (or clang), the C library's development files and objcopy.
