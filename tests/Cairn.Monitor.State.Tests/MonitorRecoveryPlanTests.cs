@@ -22,6 +22,20 @@ public sealed class MonitorRecoveryPlanTests
     }
 
     [Theory]
+    [InlineData(4u)]
+    [InlineData(9u)]
+    [InlineData(14u)]
+    [InlineData(15u)]
+    public void A_state_that_the_first_release_recovered_is_readable_at_every_level_that_it_recorded(uint level)
+    {
+        MonitorState recovered = GetOsdMaps(1).Recover(MonitorState.Empty) with { ActiveFeatureLevel = level };
+
+        MonitorState decoded = MonitorStateCodec.Decode(MonitorStateCodec.Encode(recovered));
+
+        Assert.Equal(recovered.Epoch, decoded.Epoch);
+    }
+
+    [Theory]
     [InlineData(true)]
     [InlineData(false)]
     public void Changes_since_the_backup_are_preserved_and_epochs_continue(bool hasBackup)

@@ -7,11 +7,18 @@ namespace Cairn.Monitor.State.Conversion;
 internal static class RecoveredSnapshot
 {
     private const uint LevelBeforeFirstBoot = 4;
+    private const uint LevelWithVolumeCatalog = 9;
+    private const uint LevelWithEncryption = 14;
     private const uint LevelAfterFirstBoot = 15;
 
     /// <summary>A recovery adds this number to the version of the monitor map.</summary>
     private const uint MonitorMapVersionStep = 1000;
 
-    public static bool Matches(MonitorState state) =>
-        state.ActiveFeatureLevel is LevelBeforeFirstBoot or LevelAfterFirstBoot && state.Map?.Monitors.Version >= MonitorMapVersionStep;
+    public static bool Matches(MonitorState state)
+    {
+        bool hasImpliedLevel =
+            state.ActiveFeatureLevel is LevelBeforeFirstBoot or LevelWithVolumeCatalog or LevelWithEncryption or LevelAfterFirstBoot;
+        bool wasRecovered = state.Map?.Monitors.Version >= MonitorMapVersionStep;
+        return hasImpliedLevel && wasRecovered;
+    }
 }
