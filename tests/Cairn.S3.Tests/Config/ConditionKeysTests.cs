@@ -6,11 +6,13 @@ namespace Cairn.S3.Tests.Config;
 
 public sealed class ConditionKeysTests
 {
+    private const string AllowAll = """{"Effect": "Allow", "Principal": "*", "Action": "s3:*", "Resource": "*"},""";
+    private const string CustomerAlgorithm = "x-amz-server-side-encryption-customer-algorithm";
+    private const string SourceAlgorithm = "x-amz-copy-source-server-side-encryption-customer-algorithm";
+
     [Theory]
-    [InlineData("s3:prefix", "ListBucket", "GetObject")]
-    [InlineData("S3:Prefix", "ListBucketVersions", "GetBucketPolicy")]
-    [InlineData("s3:delimiter", "ListBucketMultipartUploads", "GetObjectAcl")]
-    [InlineData("s3:max-keys", "ListBucket", "ListBucketMultipartUploads")]
+    [InlineData($"s3:{CustomerAlgorithm}", "GetObject", "GetObjectAcl")]
+    [InlineData($"s3:{CustomerAlgorithm}", "GetObjectVersion", "DeleteObject")]
     [InlineData("s3:x-amz-acl", "PutObject", "GetObject")]
     [InlineData("s3:x-amz-acl", "PutBucketAcl", "PutBucketPolicy")]
     [InlineData("s3:x-amz-grant-read", "PutObjectVersionAcl", "DeleteObject")]
@@ -23,7 +25,6 @@ public sealed class ConditionKeysTests
         Assert.True(IsAllowed(allowOnly, action, key));
         Assert.False(IsAllowed(allowOnly, otherAction, key));
 
-        const string AllowAll = """{"Effect": "Allow", "Principal": "*", "Action": "s3:*", "Resource": "*"},""";
         string denyOthers = AllowAll + CreateStatement("Deny", "s3:*", "StringNotEquals", key);
         Assert.True(IsAllowed(denyOthers, action, key));
         Assert.False(IsAllowed(denyOthers, otherAction, key));
@@ -56,6 +57,60 @@ public sealed class ConditionKeysTests
         Assert.Equal(expected, refusal?.Error);
     }
 
+    [Theory]
+    [InlineData("x-amz-copy-source", "x-amz-copy-source", true, true)]
+    [InlineData("x-amz-copy-source", "x-amz-copy-source", false, false)]
+    [InlineData(SourceAlgorithm, SourceAlgorithm, true, true)]
+    [InlineData(SourceAlgorithm, SourceAlgorithm, false, false)]
+    [InlineData(CustomerAlgorithm, SourceAlgorithm, true, true)]
+    [InlineData(CustomerAlgorithm, CustomerAlgorithm, true, false)]
+    public void A_read_has_only_the_headers_that_it_uses(string key, string header, bool isCopy, bool hasKey)
+    {
+        using S3Call call = CreateCall(CreateStatement("Allow", "s3:GetObject", "StringEquals", $"s3:{key}"), header);
+        if (isCopy)
+        {
+            call.PolicyValues["s3:x-amz-copy-source"] = "1";
+        }
+
+        Assert.Equal(hasKey, call.IsAllowed("GetObject"));
+    }
+
+    [Fact]
+    public async Task The_tags_and_the_ACL_of_an_upload_are_authorized_with_its_keys()
+    {
+        string deny = CreateStatement("Deny", "s3:PutObject*", "StringNotEquals", "s3:x-amz-meta-team");
+        using S3Call call = CreateCall(AllowAll + deny, "x-amz-meta-team");
+        call.Request.Headers["x-amz-tagging"] = "a=b";
+        Assert.False(call.IsAllowed("PutObjectTagging"));
+
+        ObjectRecord created = await ObjectAttributes.FromRequestAsync(call);
+
+        Assert.Single(created.Tags);
+        Assert.True(call.IsAllowed("PutObjectAcl"));
+    }
+
+    [Theory]
+    [InlineData("prefix")]
+    [InlineData("Prefix")]
+    [InlineData("delimiter")]
+    [InlineData("max-keys")]
+    public async Task Only_an_actual_listing_has_its_parameters(string name)
+    {
+        string deny = CreateStatement("Deny", "s3:*", "StringEquals", $"s3:{name}");
+        Func<S3Call, Task>[] listings = [ListingApi.ListObjectsAsync, ListingApi.ListVersionsAsync];
+        foreach (Func<S3Call, Task> list in listings)
+        {
+            using S3Call call = CreateCall(AllowAll + deny, name.ToLowerInvariant());
+            Assert.True(call.IsAllowed("ListBucket"));
+
+            S3Exception refusal = await Assert.ThrowsAsync<S3Exception>(() => list(call));
+
+            Assert.Equal(S3Error.AccessDenied, refusal.Error);
+            Assert.True(call.IsAllowed("GetObject"));
+            Assert.Equal(name == "max-keys", call.IsAllowed("ListBucketMultipartUploads"));
+        }
+    }
+
     private static string CreateStatement(string effect, string action, string comparison, string key) => $$"""
         {"Effect": "{{effect}}", "Principal": "*", "Action": "{{action}}", "Resource": "*",
          "Condition": {"{{comparison}}": {"{{key}}": "1"} } }
@@ -64,18 +119,18 @@ public sealed class ConditionKeysTests
     /// <summary>Decides an anonymous request that has the value "1" for the key, both as a parameter and as a header.</summary>
     private static bool IsAllowed(string statements, string action, string key)
     {
-        string name = key.Split(':')[1].ToLowerInvariant();
+        using S3Call call = CreateCall(statements, key.Split(':')[1].ToLowerInvariant());
+        return call.IsAllowed(action);
+    }
+
+    private static S3Call CreateCall(string statements, string name)
+    {
         S3Request request = new("GET", $"/b/k?{name}=1", new() { [name] = "1" }, []);
         BucketConfig config = new(new() { Name = "b", Owner = "owner", Documents = { ["policy"] = $"{{\"Statement\": [{statements}]}}" } });
-        using S3Call call = new(new DefaultHttpContext(), request, gateway: null!, view: null!);
-        try
-        {
-            call.Authorize(config, "k", versionId: null, new ObjectRecord(), action, permission: null);
-            return true;
-        }
-        catch (S3Exception e) when (e.Error == S3Error.AccessDenied)
-        {
-            return false;
-        }
+        S3Call call = new(new DefaultHttpContext(), request, gateway: null!, view: null!);
+
+        // Opening the bucket would need a cluster.
+        typeof(S3Call).GetProperty(nameof(S3Call.Config))!.SetValue(call, config);
+        return call;
     }
 }

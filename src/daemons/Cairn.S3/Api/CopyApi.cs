@@ -14,7 +14,7 @@ internal sealed class CopyApi(S3Call call, Bucket bucket, string key, ObjectReco
     public static async Task CopyObjectAsync(S3Call call)
     {
         bool replacesMetadata = IsReplaced(call, "x-amz-metadata-directive"), replacesTags = IsReplaced(call, "x-amz-tagging-directive");
-        CopyApi source = await OpenAsync(call);
+        CopyApi source = await OpenAsync(call, IdentifySource(call));
         if (!replacesTags)
         {
             call.Request.Headers.Remove("x-amz-tagging");
@@ -53,8 +53,9 @@ internal sealed class CopyApi(S3Call call, Bucket bucket, string key, ObjectReco
 
     public static async Task CopyPartAsync(S3Call call)
     {
+        SourceName name = IdentifySource(call);
         (ObjectRecord template, int number, byte[]? targetKey) = await MultipartApi.OpenPartAsync(call);
-        CopyApi source = await OpenAsync(call);
+        CopyApi source = await OpenAsync(call, name);
         (long first, long last) = (0, source.Version.Size - 1);
         if (call.Request["x-amz-copy-source-range"] is { } range)
         {
@@ -82,8 +83,8 @@ internal sealed class CopyApi(S3Call call, Bucket bucket, string key, ObjectReco
         _ => throw new S3Exception(InvalidArgument, $"{header} must be COPY or REPLACE."),
     };
 
-    /// <summary>Finds the source, and checks that the caller may read it.</summary>
-    private static async Task<CopyApi> OpenAsync(S3Call call)
+    /// <summary>Parses the name of the source, and supplies it to policies. This must precede every authorization.</summary>
+    private static SourceName IdentifySource(S3Call call)
     {
         string[] parts = call.Request["x-amz-copy-source"]!.Split("?versionId=", 2);
         string path = Unescape(parts[0]);
@@ -93,8 +94,15 @@ internal sealed class CopyApi(S3Call call, Bucket bucket, string key, ObjectReco
         string? id = S3Request.CheckVersionId(parts is [_, var text] ? text : null);
 
         // A policy sees the source in one spelling, however it was encoded.
-        call.PolicyValues["s3:x-amz-copy-source"] = $"{names[0]}/{key}";
-        (Bucket bucket, BucketConfig config) = await call.OpenAsync(names[0], "x-amz-source-expected-bucket-owner");
+        call.PolicyValues[ConditionKeys.CopySource] = $"{names[0]}/{key}";
+        return new SourceName(names[0], key, id);
+    }
+
+    /// <summary>Finds the source, and checks that the caller may read it.</summary>
+    private static async Task<CopyApi> OpenAsync(S3Call call, SourceName name)
+    {
+        (string bucketName, string key, string? id) = name;
+        (Bucket bucket, BucketConfig config) = await call.OpenAsync(bucketName, "x-amz-source-expected-bucket-owner");
         ObjectRecord version =
             call.Authorize(config, key, id, await bucket.FindAsync(key, id, call.Token), "GetObject", AccessControlList.Read);
         if (version.Tags.Count > 0 && call.Request["x-amz-tagging-directive"] != "REPLACE" && call.Request.GetQuery("uploadId") is null)
@@ -123,4 +131,6 @@ internal sealed class CopyApi(S3Call call, Bucket bucket, string key, ObjectReco
             new() { Algorithm = checksum.Algorithm, Value = ByteString.CopyFrom(checksum.Finish()) }));
         return await call.KeepAliveAsync(store(new Payload(new CopyStream(chunks, md5, checksum), length, targetKey), () => digests.Value));
     }
+
+    private sealed record SourceName(string Bucket, string Key, string? VersionId);
 }

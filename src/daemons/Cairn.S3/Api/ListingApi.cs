@@ -32,7 +32,7 @@ internal sealed class ListingApi(S3Call call, ListingQuery query, BucketListing 
 
     public static async Task ListObjectsAsync(S3Call call)
     {
-        call.Authorize("ListBucket", AccessControlList.Read);
+        Authorize(call, "ListBucket");
         bool isV2 = call.Request.GetQuery("list-type") == "2";
         string after = isV2 && ParseToken(call) is [_, ..] resumed ? resumed : GetText(call, isV2 ? "start-after" : "marker");
         ListingApi listing = await ReadAsync(call, ListingKind.Objects, "max-keys", after, "");
@@ -41,7 +41,7 @@ internal sealed class ListingApi(S3Call call, ListingQuery query, BucketListing 
 
     public static async Task ListVersionsAsync(S3Call call)
     {
-        call.Authorize("ListBucketVersions", AccessControlList.Read);
+        Authorize(call, "ListBucketVersions");
         string key = GetText(call, "key-marker"), id = GetText(call, "version-id-marker");
         Require(id == "" || (key != "" && VersionRules.IsValidId(id)), InvalidArgument,
             "The version ID marker is invalid, or lacks a key marker.");
@@ -50,9 +50,22 @@ internal sealed class ListingApi(S3Call call, ListingQuery query, BucketListing 
 
     public static async Task ListUploadsAsync(S3Call call)
     {
-        call.Authorize("ListBucketMultipartUploads", AccessControlList.Read);
+        Authorize(call, "ListBucketMultipartUploads");
         await (await ReadAsync(call, ListingKind.Uploads, "max-uploads", GetText(call, "key-marker"), GetText(call, "upload-id-marker")))
             .WriteUploadsAsync();
+    }
+
+    private static void Authorize(S3Call call, string action)
+    {
+        foreach (string name in (string[])["prefix", "delimiter", "max-keys"])
+        {
+            if (call.Request.GetQuery(name) is { } value)
+            {
+                call.PolicyValues[$"s3:{name}"] = value;
+            }
+        }
+
+        call.Authorize(action, AccessControlList.Read);
     }
 
     private static string GetText(S3Call call, string name) =>

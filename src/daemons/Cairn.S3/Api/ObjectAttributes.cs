@@ -22,6 +22,7 @@ internal static class ObjectAttributes
     {
         (S3Request request, BucketConfig config, string bucketOwner) = (call.Request, call.Config, call.Config.Record.Owner);
         call.NewTags = request["x-amz-tagging"] is { } tags ? TagSet.FromHeader(tags) : call.NewTags;
+        call.IsUpload = true;
         call.Authorize("PutObject", AccessControlList.Write);
         Require(request["x-amz-storage-class"] is null or StorageClass or "REDUCED_REDUNDANCY", InvalidStorageClass,
             $"The only storage class is {StorageClass}.");

@@ -43,6 +43,9 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
     /// <summary>Values of condition keys that do not come from the headers, by lowercase name.</summary>
     public Dictionary<string, string> PolicyValues { get; } = [];
 
+    /// <summary>Whether the actions that are authorized from now on are parts of an upload.</summary>
+    public bool IsUpload { get; set; }
+
     /// <summary>The tags that the request sets.</summary>
     public Pair[] NewTags { get; set; } = [];
 
@@ -282,12 +285,19 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
     private PolicyRequest CreatePolicyRequest(
         BucketConfig config, string action, string key, ObjectRecord? version, string? versionId = null) =>
         new(User, action, key.Length == 0 ? config.Record.Name : $"{config.Record.Name}/{key}",
-            name => GetPolicyValues(name, version, versionId));
+            name => GetPolicyValues(name, action, version, versionId)) { IsUpload = IsUpload };
 
-    private string[] GetPolicyValues(string key, ObjectRecord? version, string? versionId)
+    private string[] GetPolicyValues(string key, string action, ObjectRecord? version, string? versionId)
     {
         string[] parts = key.Split('/', 2);
         string name = parts[0].ToLowerInvariant();
+        bool isCopy = PolicyValues.ContainsKey(ConditionKeys.CopySource);
+        if (isCopy && action is ("GetObject" or "GetObjectVersion"))
+        {
+            // A copy reads with the SSE-C headers for its source. The ordinary ones describe its target.
+            name = name.Replace(ObjectEncryption.CustomerPrefix, ObjectEncryption.SourcePrefix, StringComparison.Ordinal);
+        }
+
         string? value = PolicyValues.GetValueOrDefault(name) ?? name switch
         {
             "aws:currenttime" => FormatIsoTime(NowMs),
@@ -297,7 +307,9 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
             "aws:sourceip" => S3Gateway.GetClientAddress(http),
             "aws:useragent" => request["user-agent"],
             "aws:userid" or "aws:username" => User,
-            "s3:delimiter" or "s3:max-keys" or "s3:prefix" => request.GetQuery(name[3..]),
+
+            // A listing supplies these itself. Other requests are authorized as ListBucket too, but ignore the parameters.
+            "s3:delimiter" or "s3:max-keys" or "s3:prefix" => null,
 
             // Policies use these to forbid blind overwrites, which the other forms of the headers allow.
             "s3:if-none-match" => request["if-none-match"] is "*" ? "*" : null,
@@ -306,8 +318,8 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
             "s3:existingobjecttag" => version?.Tags.FirstOrDefault(tag => tag.Name == parts[1])?.Value,
             "s3:requestobjecttag" => Array.Find(NewTags, tag => tag.Name == parts[1])?.Value,
 
-            // A copy supplies its source itself. A POST form can have a field with this name, but never copies.
-            "s3:x-amz-copy-source" => null,
+            // Only a copy uses these headers. A read or a POST form can have them too.
+            _ when !isCopy && name.HasPrefix(ConditionKeys.CopySource) => null,
             _ => request[name.HasPrefix("s3:object-lock-") ? $"x-amz-{name[3..]}" : name[3..]],
         };
         return name == "s3:requestobjecttagkeys" ? [.. NewTags.Select(static tag => tag.Name)] : value is null ? [] : [value];

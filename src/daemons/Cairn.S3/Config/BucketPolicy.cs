@@ -6,7 +6,11 @@ namespace Cairn.S3.Config;
 /// <param name="User">Null if the request is anonymous.</param>
 /// <param name="Resource">The bucket, or BUCKET/KEY.</param>
 /// <param name="GetValues">Returns the values of a condition key.</param>
-internal sealed record PolicyRequest(string? User, string Action, string Resource, Func<string, string[]> GetValues);
+internal sealed record PolicyRequest(string? User, string Action, string Resource, Func<string, string[]> GetValues)
+{
+    /// <summary>Whether the action, such as PutObjectTagging, is part of an upload. It then has the keys of PutObject too.</summary>
+    public bool IsUpload { get; init; }
+}
 
 /// <summary>A bucket policy. Anything that would not be enforced is refused when it is parsed.</summary>
 /// <remarks>Source: IAM User Guide, "IAM JSON policy reference".</remarks>

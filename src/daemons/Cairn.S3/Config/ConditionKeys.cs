@@ -9,8 +9,11 @@ namespace Cairn.S3.Config;
 /// </remarks>
 internal static class ConditionKeys
 {
+    public const string CopySource = "s3:x-amz-copy-source";
+
     private static readonly string[] AnyAction = ["*"];
     private static readonly string[] Listings = ["ListBucket", "ListBucketVersions", "ListBucketMultipartUploads"];
+    private static readonly string[] Reads = ["GetObject", "GetObjectVersion"];
     private static readonly string[] AclWrites = ["PutObject", "PutObjectAcl", "PutObjectVersionAcl", "PutBucketAcl", "CreateBucket"];
     private static readonly string[] Deletions = ["DeleteObject", "DeleteObjectVersion"];
     private static readonly string[] RetentionWrites = ["PutObjectRetention", "BypassGovernanceRetention"];
@@ -58,6 +61,10 @@ internal static class ConditionKeys
         ("s3:x-amz-if-match-*", Deletions),
         ("s3:x-amz-object-lock-*", ["PutObject", "PutObjectLegalHold", "PutObjectRetention"]),
         ("s3:x-amz-object-ownership", ["CreateBucket"]),
+        (CopySource, ["PutObject", .. Reads, "GetObjectTagging", "GetObjectVersionTagging"]),
+        ("s3:x-amz-copy-source-if-*", ["PutObject", .. Reads]),
+        ("s3:x-amz-copy-source-server-side-encryption-customer-*", ["PutObject", .. Reads]),
+        ("s3:x-amz-server-side-encryption-customer-*", ["PutObject", .. Reads, "GetObjectAttributes", "GetObjectVersionAttributes"]),
         ("s3:x-amz-*", ["PutObject"]),
     ];
 

@@ -53,7 +53,8 @@ internal sealed class PolicyCondition
 
     public bool Holds(PolicyRequest request)
     {
-        string[] actual = AppliesTo(request.Action) ? request.GetValues(_key) : [];
+        bool hasKey = AppliesTo(request.Action) || (request.IsUpload && AppliesTo("PutObject"));
+        string[] actual = hasKey ? request.GetValues(_key) : [];
         bool Matches(string value) => _values.Any(expected => Compare(value, expected, request.User) == true) != _isNegated;
         return _operator == "Null" ? Matches(actual.Length == 0 ? "true" : "false")
             : actual.Length == 0 ? _ifExists || _quantifier == "ForAllValues" || (_isNegated && _quantifier == "")
