@@ -193,7 +193,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         _objects[_objects.Keys.First(path => path.EndsWith($"{backups[1].Name}.manifest", StringComparison.Ordinal))][0] ^= 1;
         int objects = _objects.Count;
         await Assert.ThrowsAsync<BackupException>(() => Open().RemoveAsync([backups[0].Id]));
-        Assert.Equal(objects - 2, _objects.Count);
+        Assert.Equal(objects - 2, _objects.Keys.Count(static path => Path.GetExtension(path) != ".removed"));
     }
 
     [Theory]
@@ -386,6 +386,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
             }
         }
 
-        Assert.Equal((2 * backups.Length) + needed.Count, _objects.Keys.Count(static path => Path.GetFileName(path) != "inventory"));
+        int stored = _objects.Keys.Count(static path => Path.GetFileName(path) != "inventory" && Path.GetExtension(path) != ".removed");
+        Assert.Equal((2 * backups.Length) + needed.Count, stored);
     }
 }

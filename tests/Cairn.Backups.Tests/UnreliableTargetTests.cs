@@ -9,6 +9,7 @@ public sealed class UnreliableTargetTests : IDisposable
 {
     private const string ChainId = "0123456789abcdef";
     private const string Inventory = $"backups/{ChainId}/inventory";
+    private const string TrustListing = "trust-listing";
 
     private readonly UnreliableStore _store = new();
     private readonly BackupRepository _repository;
@@ -92,6 +93,7 @@ public sealed class UnreliableTargetTests : IDisposable
     [InlineData("^backups/.*/0000000[234]-")]
     [InlineData("/0000000[234]-")]
     [InlineData("^backups/.*/00000004-")]
+    [InlineData("/0000000[23]-")]
     public async Task Backups_of_release_0_1_survive_an_incomplete_listing_and_their_space_can_be_freed(string hidden)
     {
         await CreateBackupsOfAnIdleVolumeAsync();
@@ -103,12 +105,13 @@ public sealed class UnreliableTargetTests : IDisposable
 
         _store.Unlisted = null;
         await AssertRestorableAsync(2, 3, 4);
+        _store.Objects[TrustListing] = [];
         await RemoveAsync(2, 3);
-        Assert.All(_store.Objects.Keys, static path => Assert.Contains(GetName(4), path, StringComparison.Ordinal));
+        Assert.All(ListData(), static path => Assert.Contains(GetName(4), path, StringComparison.Ordinal));
     }
 
     [Fact]
-    public async Task A_corrupt_inventory_blocks_only_the_freeing_of_space_until_the_next_backup()
+    public async Task A_corrupt_inventory_blocks_only_the_freeing_of_space_until_it_is_replaced_and_the_listing_is_trusted()
     {
         await CreateAsync(1, owner: 1);
         await CreateAsync(2, owner: 2);
@@ -118,8 +121,106 @@ public sealed class UnreliableTargetTests : IDisposable
 
         await AssertRestorableAsync(2);
         await CreateAsync(3, owner: 2);
+        _store.Objects[TrustListing] = [];
         await RemoveAsync(2, 3);
+        Assert.Equal(TrustListing, Assert.Single(_store.Objects.Keys));
+    }
+
+    [Fact]
+    public async Task An_inventory_that_was_started_from_a_listing_is_not_trusted()
+    {
+        await CreateBackupsOfAnIdleVolumeAsync();
+        _store.Objects.TryRemove(Inventory, out _);
+        _store.Unlisted = "/0000000[23]-";
+        await CreateAsync(4, owner: 4);
+        await CreateAsync(5, owner: 4);
+
+        ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), TrustListing);
+
+        _store.Unlisted = null;
+        await AssertRestorableAsync(2, 3, 4, 5);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_backup_that_only_its_data_reveals_keeps_that_data(bool isReadable)
+    {
+        await CreateAsync(1, owner: 1);
+        byte[] outdated = _store.Objects[Inventory];
+        await CreateAsync(2, owner: 2);
+        _store.Objects[Inventory] = outdated;
+        _store.Unlisted = "^backups/.*/00000002-";
+        if (!isReadable)
+        {
+            LoseRecords(2);
+        }
+
+        await Record.ExceptionAsync(() => RemoveAsync(1));
+
+        Assert.Equal(4, ListData().Length);
+    }
+
+    [Fact]
+    public async Task A_backup_without_records_is_damaged_and_keeps_its_data_until_it_is_removed()
+    {
+        await CreateBackupsOfAnIdleVolumeAsync();
+        LoseRecords(2);
+        await CreateAsync(4, owner: 4);
+
+        ErrorAssert.Is(ErrorCode.DataCorrupt, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1, 3)), GetName(2));
+
+        Assert.Equal(4, ListData().Length);
+        BackupVerification damaged = await _repository.VerifyAsync([]).SingleAsync(static result => result.Problem != "");
+        Assert.Equal(GetName(2), damaged.Backup.Name);
+        await RemoveAsync(2, 4);
         Assert.Empty(_store.Objects);
+    }
+
+    [Fact]
+    public async Task A_removal_frees_space_in_a_full_target()
+    {
+        await CreateAsync(1, owner: 1);
+        await CreateAsync(2, owner: 2);
+        _store.Capacity = _store.Objects.Count - 2;
+
+        await RemoveAsync(1);
+
+        Assert.Equal(2, ListData().Length);
+        Assert.Single(await Chain.ListAsync(default));
+    }
+
+    [Fact]
+    public async Task Tombstones_do_not_accumulate()
+    {
+        await CreateAsync(1, owner: 1);
+        for (int number = 2; number < 6; number++)
+        {
+            await CreateAsync(number, owner: number);
+            await RemoveAsync(number - 1);
+        }
+
+        Assert.Single(_store.Objects.Keys, static path => Path.GetExtension(path) == ".removed");
+    }
+
+    [Fact]
+    public async Task Concurrent_writers_of_an_inventory_do_not_disturb_each_other()
+    {
+        DirectoryInfo root = Directory.CreateTempSubdirectory("cairn-backups-");
+        try
+        {
+            using DirectoryBackupStore store = new(root.FullName);
+            byte[] content = new byte[4096];
+
+            await Task.WhenAll(Enumerable.Range(0, 32).Select(_ => store.WriteAsync(Inventory, content, default)));
+
+            Assert.Equal(content, await store.ReadAsync(Inventory, default));
+            Assert.Single(root.GetFiles("*", SearchOption.AllDirectories));
+        }
+        finally
+        {
+            root.Delete(recursive: true);
+        }
     }
 
     [Fact]
@@ -151,6 +252,14 @@ public sealed class UnreliableTargetTests : IDisposable
     private static string[] GetIds(int[] numbers) => [.. numbers.Select(static number => $"{ChainId}-{GetName(number)}")];
 
     private Task RemoveAsync(params int[] numbers) => _repository.RemoveAsync(GetIds(numbers));
+
+    private string[] ListData() => [.. _store.Objects.Keys.Where(static path => path.StartsWith("data/", StringComparison.Ordinal))];
+
+    private void LoseRecords(int number)
+    {
+        _store.Objects.TryRemove($"backups/{ChainId}/{GetName(number)}.start", out _);
+        _store.Objects.TryRemove($"backups/{ChainId}/{GetName(number)}.manifest", out _);
+    }
 
     /// <summary>The later backups have no data of their own that would reveal them.</summary>
     private async Task CreateBackupsOfAnIdleVolumeAsync()
@@ -193,6 +302,9 @@ public sealed class UnreliableTargetTests : IDisposable
 
         public ConcurrentDictionary<string, byte[]> Objects { get; set; } = new();
 
+        /// <summary>The number of objects at which writes fail.</summary>
+        public int Capacity { get; set; } = int.MaxValue;
+
         /// <summary>A pattern for the paths that listings omit, although they can be read.</summary>
         public string? Unlisted { get; set; }
 
@@ -204,6 +316,11 @@ public sealed class UnreliableTargetTests : IDisposable
 
         public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token)
         {
+            if (Objects.Count >= Capacity)
+            {
+                throw new BackupException(ErrorCode.IoError, "the target is full");
+            }
+
             StartRequest()[path] = [.. content];
             return Task.CompletedTask;
         }

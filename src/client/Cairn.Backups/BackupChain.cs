@@ -15,8 +15,8 @@ namespace Cairn.Backups;
 /// and only then reads that. The collector reads the records after it has chosen its candidates. So either the collector sees the new
 /// references, or the writer sees the removal.
 /// <para>
-/// A listing does not prove that a backup has been removed. Writers therefore keep the names in an inventory, and every record that the
-/// listing omits is requested by its name. A removal does not update the inventory, because it must work when the target is full.
+/// That a record cannot be found does not prove that its backup has been removed. Writers therefore keep the names in an inventory, and a
+/// removal leaves a tombstone. The collector deletes data only if every known backup has either a record or a tombstone.
 /// </para>
 /// </remarks>
 internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec codec, string id)
@@ -30,12 +30,21 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     private const string Start = ".start";
     private const string End = ".manifest";
     private const string Inventory = "inventory";
+    private const string Tombstone = ".removed";
+    private const string PartialMark = "partial";
+    private const string TrustListing = "trust-listing";
+
+    /// <summary>The backups that this instance has removed while the target had no room for their tombstones.</summary>
+    private readonly HashSet<string> _pendingTombstones = [];
 
     private string Records => $"backups/{id}";
 
     private string InventoryPath => $"{Records}/{Inventory}";
 
     public static bool IsBackupId(string text) => IdPattern().IsMatch(text);
+
+    /// <summary>Whether several processes may write this object at the same time.</summary>
+    public static bool HasSeveralWriters(string path) => Path.GetFileName(path) == Inventory || Path.GetExtension(path) == Tombstone;
 
     public static ParallelOptions InParallel(CancellationToken token, int limit = Concurrency) =>
         new() { MaxDegreeOfParallelism = limit, CancellationToken = token };
@@ -47,13 +56,12 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             ? $"{next ?? 1:d8}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}"
             : throw new BackupException(ErrorCode.LimitExceeded, "the volume's backups have used up their sequence numbers");
 
-    /// <summary>Lists the backups, oldest first, including those of which only the manifest remains.</summary>
+    /// <summary>Lists the backups, oldest first, including those that have lost one or both of their records.</summary>
     public async Task<BackupInfo[]> ListAsync(CancellationToken token)
     {
         RecordListing listing = await ListRecordsAsync(token);
-        List<string> records = [.. listing.All];
-        HashSet<string> files = [.. records];
-        BackupInfo?[] backups = [.. GetNames(records).Select(name => new BackupInfo($"{id}-{name}", false))];
+        HashSet<string> files = [.. listing.All];
+        BackupInfo?[] backups = [.. GetUnremoved(listing).Select(name => new BackupInfo($"{id}-{name}", false))];
         await Parallel.ForAsync(0, backups.Length, InParallel(token), async (i, limit) =>
         {
             BackupInfo backup = backups[i]!;
@@ -74,12 +82,20 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public async Task<bool> ExistsAsync(string name, CancellationToken token) =>
         await store.ReadAsync($"{Records}/{name}{Start}", token) is not null;
 
-    /// <summary>Writes a backup's start record, and replaces the inventory with the names of the backups that exist now.</summary>
+    /// <summary>Writes a backup's start record, and replaces the inventory with the backups that have not been removed.</summary>
     public async Task<(BackupInfo Backup, int Bytes)> StartAsync(string name, StartRecord record, CancellationToken token)
     {
-        RecordListing listing = await ListRecordsAsync(token);
-        byte[] inventory = Encoding.ASCII.GetBytes(string.Join('\n', GetNames(listing.All).Append(name)));
         int bytes = await WriteAsync($"{Records}/{name}{Start}", record.ToByteArray(), token);
+        RecordListing listing = await ListRecordsAsync(token);
+        List<string> lines = [.. GetUnremoved(listing).Union([name])];
+        bool hasHistory = listing.Owners.Length > 0 || listing.All.Any(static file => Path.GetExtension(file) == End);
+        bool isFirst = !hasHistory && listing.Inventory == InventoryState.Absent && listing.Listed.Contains(name + Start);
+        if (!isFirst && listing.Inventory != InventoryState.Complete)
+        {
+            lines.Add(PartialMark);
+        }
+
+        byte[] inventory = Encoding.ASCII.GetBytes(string.Join('\n', lines));
         bytes += await WriteAsync(InventoryPath, inventory, token);
         return (new BackupInfo($"{id}-{name}", IsComplete: false) { Record = record }, bytes);
     }
@@ -118,6 +134,16 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// <summary>Removes a backup, but not its data. If this is interrupted, the start record still shows when it expires.</summary>
     public async Task RemoveAsync(string name, CancellationToken token)
     {
+        try
+        {
+            await WriteTombstoneAsync(name, token);
+        }
+        catch (BackupException e) when (e.Code is ErrorCode.IoError or ErrorCode.PermissionDenied)
+        {
+            // The target may be full or over its quota. CollectAsync writes the tombstone after it has freed space.
+            _pendingTombstones.Add(name);
+        }
+
         foreach (string suffix in (string[])[End, $"{End}.partial", Start])
         {
             await store.DeleteAsync($"{Records}/{name}{suffix}", token);
@@ -132,7 +158,30 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// <returns>The path of an object that a backup needs, but that does not exist, or null.</returns>
     public async Task<string?> CollectAsync(CancellationToken token)
     {
-        List<string> candidates = await store.ListAsync($"data/{id}", token);
+        string? missing = await SweepAsync(token);
+        foreach (string name in _pendingTombstones)
+        {
+            await WriteTombstoneAsync(name, token);
+        }
+
+        _pendingTombstones.Clear();
+        return missing;
+    }
+
+    private static BackupException CreateDamage(string path, string problem) => new(ErrorCode.DataCorrupt, $"{path} {problem}");
+
+    private async Task WriteTombstoneAsync(string name, CancellationToken token)
+    {
+        string path = $"{Records}/{name}{Tombstone}";
+        byte[]? existing = await store.ReadAsync(path, token);
+        if (existing is null)
+        {
+            await store.WriteAsync(path, ArraySegment<byte>.Empty, token);
+        }
+    }
+
+    private async Task<string?> SweepAsync(CancellationToken token)
+    {
         (RecordListing listing, Marks marks) = await MarkStableAsync(token);
         List<string> records = listing.Listed;
         bool hasBackups = GetNames(records).Any();
@@ -143,7 +192,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
 
         string? missing = null;
-        foreach (string owner in candidates.Where(owner => IsBackupId($"{id}-{owner}")).Union(marks.Objects.Keys))
+        foreach (string owner in listing.Owners.Union(marks.Objects.Keys))
         {
             HashSet<string> files = [.. await ListDataAsync(owner, token)];
             string[] needed =
@@ -154,21 +203,12 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
                 continue;
             }
 
-            // A target that shows neither a record nor an inventory may be failing to show anything.
-            if (!hasBackups && listing.Inventory == InventoryState.Absent && files.Any(static file => DataPattern().IsMatch(file)))
+            string[] garbage = [.. files.Except(needed).Where(static file => DataPattern().IsMatch(file))];
+            if (garbage.Length > 0)
             {
-                throw new BackupException(
-                    ErrorCode.NotFound,
-                    $"cannot free space: the target shows no remaining backup of this volume, but has no {InventoryPath} to confirm that "
-                    + $"(release 0.1 wrote none); if you have removed the last backup, delete data/{id} in the target");
+                await RequireAllBackupsKnownAsync(listing, token);
+                await DeleteDataAsync(owner, garbage, token);
             }
-
-            await DeleteDataAsync(owner, files.Except(needed), token);
-        }
-
-        if (hasBackups && missing is null)
-        {
-            return null;
         }
 
         // Another collector may have deleted what was needed by a backup that it has removed, or a new backup may need the inventory.
@@ -178,40 +218,105 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             return null;
         }
 
-        if (!hasBackups && listing.Inventory == InventoryState.Intact)
+        // A tombstone is needed for as long as anything else names its backup.
+        HashSet<string> named = [];
+        if (hasBackups)
+        {
+            named = [.. listing.Inventoried, .. listing.Owners, .. GetNames(records)];
+        }
+        else if (listing.Inventory != InventoryState.Absent)
         {
             await store.DeleteAsync(InventoryPath, token);
+        }
+
+        foreach (string name in GetRemoved(records).Except(named))
+        {
+            await store.DeleteAsync($"{Records}/{name}{Tombstone}", token);
         }
 
         return missing;
     }
 
-    private static BackupException CreateDamage(string path, string problem) => new(ErrorCode.DataCorrupt, $"{path} {problem}");
+    /// <summary>Without a complete inventory, only the user can tell that the listing shows every backup.</summary>
+    private async Task RequireAllBackupsKnownAsync(RecordListing listing, CancellationToken token)
+    {
+        if (listing.Inventory == InventoryState.Complete)
+        {
+            return;
+        }
+
+        // An empty listing is never trusted, because even the removal of the last backup leaves a tombstone.
+        byte[]? consent = await store.ReadAsync(TrustListing, token);
+        if (consent is null || listing.Listed.Count == 0)
+        {
+            throw new BackupException(
+                ErrorCode.NotFound,
+                $"cannot free space: {InventoryPath} does not cover the volume's oldest backups (release 0.1 wrote none); if "
+                + $"'cairn backup ls' shows every backup that you need, create the empty file '{TrustListing}' next to "
+                + $"'{BackupRepository.Header}' in the target and try again, or delete data/{id} if you need no backup of this volume");
+        }
+    }
 
     /// <summary>Lists the records, and tries to read those that are expected but not listed.</summary>
     private async Task<RecordListing> ListRecordsAsync(CancellationToken token)
     {
+        List<string> directories = await store.ListAsync($"data/{id}", token);
+        string[] owners = [.. directories.Where(IsName)];
         List<string> listed = await store.ListAsync(Records, token);
-        byte[]? stored = await store.ReadAsync(InventoryPath, token);
-        byte[]? inventory = stored is null ? null : codec.TryDecode(InventoryPath, stored, MaxManifestBytes);
-        if (inventory is not null)
+        (InventoryState state, string[] inventoried) = await ReadInventoryAsync(listed, token);
+
+        string[] expected = [.. inventoried.Union(owners).Except(GetRemoved(listed)).Except(_pendingTombstones).Union(GetNames(listed))];
+        IEnumerable<string> records = expected.SelectMany(static name => new[] { name + Start, name + End });
+        List<string> unlisted = await FindExistingAsync(records.Except(listed), token);
+
+        // A removal writes the tombstone before it deletes the records, so they are read in the opposite order.
+        string[] absent = [.. expected.Except(GetNames(listed.Concat(unlisted)))];
+        unlisted.AddRange(await FindExistingAsync(absent.Select(static name => name + Tombstone), token));
+
+        RecordListing listing = new(listed, unlisted, state) { Owners = owners, Inventoried = inventoried };
+        foreach (string name in absent.Except(GetRemoved(unlisted)))
         {
-            string[] names = Encoding.ASCII.GetString(inventory).Split('\n');
-            return new RecordListing(listed, await FindUnlistedAsync(names, listed, token), InventoryState.Intact);
+            if (inventoried.Contains(name))
+            {
+                listing.Lost.Add(name);
+            }
+            else if (state == InventoryState.Complete)
+            {
+                // Data without a tombstone is normal only if release 0.1 may have removed its backup.
+                List<string> files = await ListDataAsync(name, token);
+                if (files.Count > 0)
+                {
+                    listing.Lost.Add(name);
+                }
+            }
         }
 
-        // Without an inventory, the data directories still reveal every backup that has stored something.
-        List<string> owners = await store.ListAsync($"data/{id}", token);
-        InventoryState state = stored is null && !listed.Contains(Inventory) ? InventoryState.Absent : InventoryState.Damaged;
-        return new RecordListing(listed, await FindUnlistedAsync(owners, listed, token), state);
+        return listing;
     }
 
-    private async Task<List<string>> FindUnlistedAsync(IEnumerable<string> names, List<string> listed, CancellationToken token)
+    private async Task<(InventoryState State, string[] Names)> ReadInventoryAsync(List<string> listed, CancellationToken token)
     {
-        IEnumerable<string> expected = names.Where(name => IsBackupId($"{id}-{name}")).Union(GetNames(listed))
-            .SelectMany(static name => new[] { name + Start, name + End });
+        byte[]? stored = await store.ReadAsync(InventoryPath, token);
+        if (stored is null)
+        {
+            return (listed.Contains(Inventory) ? InventoryState.Damaged : InventoryState.Absent, []);
+        }
+
+        byte[]? content = codec.TryDecode(InventoryPath, stored, MaxManifestBytes);
+        if (content is null)
+        {
+            return (InventoryState.Damaged, []);
+        }
+
+        string[] lines = Encoding.ASCII.GetString(content).Split('\n');
+        InventoryState state = lines.Contains(PartialMark) ? InventoryState.Partial : InventoryState.Complete;
+        return (state, [.. lines.Where(IsName)]);
+    }
+
+    private async Task<List<string>> FindExistingAsync(IEnumerable<string> files, CancellationToken token)
+    {
         ConcurrentQueue<string> found = [];
-        await Parallel.ForEachAsync(expected.Except(listed), InParallel(token), async (file, limit) =>
+        await Parallel.ForEachAsync(files, InParallel(token), async (file, limit) =>
         {
             byte[]? content = await store.ReadAsync($"{Records}/{file}", limit);
             if (content is not null)
@@ -266,7 +371,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
                 $"cannot free space: {InventoryPath} is corrupt; create a backup, which replaces that file, or delete the file");
         }
 
-        bool omitsInventory = listing.Inventory == InventoryState.Intact && !listing.Listed.Contains(Inventory);
+        bool omitsInventory = listing.Inventory != InventoryState.Absent && !listing.Listed.Contains(Inventory);
         string? omitted = omitsInventory ? Inventory : listing.Unlisted.FirstOrDefault();
         if (omitted is not null)
         {
@@ -274,6 +379,14 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
                 ErrorCode.IoError,
                 $"cannot free space: the target's listing omits {Records}/{omitted}, which exists; no data was deleted. "
                 + "Check the target, and try again");
+        }
+
+        if (listing.Lost.Count > 0)
+        {
+            throw new BackupException(
+                ErrorCode.DataCorrupt,
+                $"cannot free space: the records of backup {id}-{listing.Lost[0]} are missing, but nothing shows that it was removed; "
+                + "no data was deleted. Check that the target is complete, or remove that backup with 'cairn backup rm'");
         }
     }
 
@@ -309,7 +422,15 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     }
 
     private IEnumerable<string> GetNames(IEnumerable<string> records) => records.Where(static f => Path.GetExtension(f) is Start or End)
-        .Select(static f => Path.GetFileNameWithoutExtension(f)).Where(name => IsBackupId($"{id}-{name}")).Distinct();
+        .Select(static f => Path.GetFileNameWithoutExtension(f)).Where(IsName).Distinct();
+
+    private IEnumerable<string> GetRemoved(IEnumerable<string> records) => records.Where(static f => Path.GetExtension(f) == Tombstone)
+        .Select(static f => Path.GetFileNameWithoutExtension(f)).Where(IsName);
+
+    private IEnumerable<string> GetUnremoved(RecordListing listing) =>
+        GetNames(listing.All).Concat(listing.Lost).Order(StringComparer.Ordinal);
+
+    private bool IsName(string text) => IsBackupId($"{id}-{text}");
 
     private Task<StartRecord> ReadStartAsync(string name, CancellationToken token) => ReadAsync(
         $"{Records}/{name}{Start}", StartRecord.Parser,

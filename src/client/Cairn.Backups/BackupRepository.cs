@@ -98,19 +98,22 @@ public sealed class BackupRepository : IDisposable
     /// <exception cref="BackupException">One of them does not exist. No backup was removed.</exception>
     public async Task RemoveAsync(IReadOnlyCollection<string> ids, CancellationToken cancellationToken = default)
     {
+        // The same instance must remove and collect, because it remembers the removals that a full target could not record.
+        Dictionary<string, BackupChain> chains = ids.Where(BackupChain.IsBackupId).Select(static id => id[..BackupChain.IdLength])
+            .Distinct().ToDictionary(static id => id, GetChain);
         try
         {
             foreach (BackupInfo backup in await GetAllAsync(ids, cancellationToken).ToListAsync(cancellationToken))
             {
-                await GetChain(backup.Id).RemoveAsync(backup.Name, cancellationToken);
+                await chains[backup.Id[..BackupChain.IdLength]].RemoveAsync(backup.Name, cancellationToken);
             }
         }
         finally
         {
             // Even if a backup does not exist, because an interrupted removal may have left its data.
-            foreach (string chain in ids.Where(BackupChain.IsBackupId).Select(static id => id[..BackupChain.IdLength]).Distinct())
+            foreach (BackupChain chain in chains.Values)
             {
-                await GetChain(chain).CollectAsync(cancellationToken);
+                await chain.CollectAsync(cancellationToken);
             }
         }
     }

@@ -50,14 +50,26 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
         // Creating it exclusively does not follow a symbolic link.
         FileStreamOptions options =
             new() { Mode = FileMode.CreateNew, Access = FileAccess.Write, BufferSize = 0, UnixCreateMode = Private };
-        File.Delete($"{file}.partial");
-        using (FileStream output = new($"{file}.partial", options))
+
+        // Other objects have a fixed temporary name, by which a removal finds what a killed writer has left.
+        string partial = BackupChain.HasSeveralWriters(path) ? $"{file}.{Guid.NewGuid():N}.partial" : $"{file}.partial";
+        File.Delete(partial);
+        try
         {
-            output.Write(content);
-            output.Flush(flushToDisk: true);
+            using (FileStream output = new(partial, options))
+            {
+                output.Write(content);
+                output.Flush(flushToDisk: true);
+            }
+
+            File.Move(partial, file, overwrite: true);
+        }
+        catch (IOException)
+        {
+            File.Delete(partial);
+            throw;
         }
 
-        File.Move($"{file}.partial", file, overwrite: true);
         return Sync(directory);
     });
 
