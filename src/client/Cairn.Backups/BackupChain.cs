@@ -237,7 +237,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         return missing;
     }
 
-    /// <summary>Without a complete inventory, only the user can tell that the listing shows every backup.</summary>
+    /// <summary>Without a complete inventory, only the user can confirm that the listing shows every backup.</summary>
     private async Task RequireAllBackupsKnownAsync(RecordListing listing, CancellationToken token)
     {
         if (listing.Inventory == InventoryState.Complete)
