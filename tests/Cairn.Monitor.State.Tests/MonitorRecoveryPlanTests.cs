@@ -28,7 +28,7 @@ public sealed class MonitorRecoveryPlanTests
     [InlineData(15u)]
     public void A_state_that_the_first_release_recovered_is_readable_at_every_level_that_it_recorded(uint level)
     {
-        MonitorState recovered = GetOsdMaps(1).Recover(MonitorState.Empty) with { ActiveFeatureLevel = level };
+        MonitorState recovered = GetOsdMaps(0).Recover(MonitorState.Empty) with { ActiveFeatureLevel = level };
 
         MonitorState decoded = MonitorStateCodec.Decode(MonitorStateCodec.Encode(recovered));
 
