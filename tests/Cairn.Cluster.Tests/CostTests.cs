@@ -12,6 +12,12 @@ public sealed class CostTests
     private const int MaxPasses = 5;
 
     /// <summary>
+    /// What the timers of the three OSDs allocate while a pass runs, and likewise those of the benchmark's client. This was measured as the
+    /// slope of a pass's allocations over its duration, which is ten times longer on a busy host.
+    /// </summary>
+    private const int BackgroundBytesPerSecond = 220_000;
+
+    /// <summary>
     /// The bytes that a 4 KiB operation may allocate in the native build: about 7% more than in release 0.1. Lower a budget after an
     /// improvement, and give the reason for raising one. The client's budget includes up to 2 MB per pass for the benchmark itself.
     /// </summary>
@@ -73,8 +79,9 @@ public sealed class CostTests
             Assert.Equal(budget.Operations, report.GetProperty("ops").GetInt32());
             JsonElement client = report.GetProperty("processes").EnumerateArray()
                 .Single(static process => process.GetProperty("name").ValueEquals("client"));
-            double clientBytes = client.GetProperty("allocated_bytes_per_op").GetDouble();
-            double osdBytes = SumOverOsds(report, "allocated_bytes_per_op");
+            double backgroundBytes = BackgroundBytesPerSecond * report.GetProperty("seconds").GetDouble() / budget.Operations;
+            double clientBytes = client.GetProperty("allocated_bytes_per_op").GetDouble() - backgroundBytes;
+            double osdBytes = SumOverOsds(report, "allocated_bytes_per_op") - backgroundBytes;
             passes.Add($"OSDs {osdBytes:0}, client {clientBytes:0}");
             TestContext.Current.TestOutputHelper?.WriteLine($"{budget}: {passes[^1]}, in {report.GetProperty("seconds")} s");
             if (osdBytes <= budget.OsdBytes && clientBytes <= budget.ClientBytes)
