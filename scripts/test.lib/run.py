@@ -136,12 +136,14 @@ def build_and_run(selected, filters):
         if not selected:
             compile_project("compile the tests", ROOT / "Cluster.sln")
 
-        in_process = [test_pool.submit(run_project, name, filters) for name in names if name not in PROCESS_TESTS]
+        runs = [test_pool.submit(run_project, name, filters) for name in names if name not in PROCESS_TESTS]
         if native_build:
             results.append(native_build.result())
-            if native_build.result().exit_code == 0:
-                results += [run_project(name, filters) for name in process_tests]
-        results += [future.result() for future in in_process]
+
+        # The process tests do not start earlier, because their many daemons would starve the tests that have a low priority.
+        results += [run.result() for run in runs]
+        if native_build and native_build.result().exit_code == 0:
+            results += [run_project(name, filters) for name in process_tests]
     return results
 
 

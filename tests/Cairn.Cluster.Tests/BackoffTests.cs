@@ -3,6 +3,7 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests;
 
+[Soak]
 public sealed class BackoffTests
 {
     /// <summary>Otherwise the requests that are waiting for a PG would use up the OSD's entire request budget.</summary>
@@ -36,7 +37,6 @@ public sealed class BackoffTests
 
     /// <summary>The request budget is exhausted before the pool stops serving.</summary>
     [Fact]
-    [Soak]
     public async Task Requests_in_flight_when_a_pool_stops_serving_do_not_block_another_pool()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2, "osd_client_message_cap=32");
@@ -66,7 +66,6 @@ public sealed class BackoffTests
     }
 
     [Fact]
-    [Soak]
     public async Task An_unfound_object_does_not_block_the_rest_of_its_PG()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2, "osd_client_message_cap=32");
@@ -89,7 +88,6 @@ public sealed class BackoffTests
     }
 
     [Fact]
-    [Soak]
     public async Task Marking_an_unfound_object_as_lost_unblocks_its_requests()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);

@@ -139,6 +139,7 @@ public sealed class BadInputTests
 
     /// <summary>The store has 136 MiB of usable space. Recent writes count as usage, so the first rejections come much earlier.</summary>
     [Fact]
+    [Soak]
     public async Task Rejected_writes_do_not_keep_a_disk_full()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1, "osd_store_size=256MiB");

@@ -4,6 +4,7 @@ using Cairn.Cluster.Tests.Harness;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>Central configuration options take effect on running daemons.</summary>
+[Soak]
 public sealed class ConfigTests
 {
     [Fact]

@@ -8,12 +8,12 @@ namespace Cairn.Cluster.Tests;
 /// <summary>
 /// Monitors are lost and replaced using the commands in the README. The OSDs, and a client that keeps writing, must continue.
 /// </summary>
+[Soak]
 public sealed class RescueTests
 {
     private const string ConfirmFlag = "--yes-i-really-mean-it";
 
     [Fact]
-    [Soak]
     public async Task Restoring_a_backup_keeps_the_changes_made_since()
     {
         await using TestCluster cluster = await StartAsync();
@@ -58,7 +58,6 @@ public sealed class RescueTests
     [Theory]
     [InlineData("mons")]
     [InlineData("all")]
-    [Soak]
     public async Task Monitors_are_rebuilt_from_running_or_stopped_OSDs(string kill)
     {
         await using TestCluster cluster = await StartAsync();
@@ -84,7 +83,6 @@ public sealed class RescueTests
     /// The monitor was restored from an old backup while no OSD could be queried. The OSDs have newer maps, and wait until it catches up.
     /// </summary>
     [Fact]
-    [Soak]
     public async Task A_monitor_that_is_behind_the_OSDs_is_fixed_by_promoting_it_again()
     {
         await using TestCluster cluster = await StartAsync();

@@ -7,6 +7,7 @@ using Cairn.Store.Tools;
 namespace Cairn.Cluster.Tests;
 
 /// <summary>Runs <c>cairn-osd store</c> on the store of a killed OSD.</summary>
+[Soak]
 public sealed class StoreToolTests
 {
     [Fact]
@@ -69,7 +70,6 @@ public sealed class StoreToolTests
     }
 
     [Fact]
-    [Soak]
     public async Task A_PG_is_not_imported_beside_its_parent_or_children_and_an_interrupted_split_is_removed_with_the_parent()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);

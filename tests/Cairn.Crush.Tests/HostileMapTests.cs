@@ -44,6 +44,7 @@ public sealed class HostileMapTests
     [InlineData("indep 0", "set_choose_tries 2000000000")]
     [InlineData("firstn 2000000000", "set_choose_tries 1000000")]
     [InlineData("indep 2000000000", "set_choose_tries 1000000")]
+    [Soak]
     public void A_rule_with_billions_of_tries_terminates(string count, string tries)
     {
         CrushMap map = CrushText.Read($$"""

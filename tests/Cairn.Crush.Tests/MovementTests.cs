@@ -9,6 +9,7 @@ namespace Cairn.Crush.Tests;
 /// </summary>
 public sealed class MovementTests
 {
+    private const int SampleInterval = 9;
     private const int Device = 777;
     private const int Added = 20;
     private const string Out = "override weight (reweight) of one device to 0: marked out";
@@ -24,11 +25,22 @@ public sealed class MovementTests
         ["flat: one bucket of 2000"] = (0, 0, 2000),
     };
 
-    public static TheoryData<string> Rows => [.. GoldenVectors.ReadLines("movement.tsv").Skip(1)];
+    public static TheoryData<string> Rows => [.. ReadRows()];
+
+    public static TheoryData<string> SampledRows => [.. ReadRows().Where(static (_, index) => index % SampleInterval == 0)];
 
     [Theory]
+    [MemberData(nameof(SampledRows))]
+    public void A_sample_of_the_changes_moves_exactly_what_Ceph_moves(string row) => AssertSameMovement(row);
+
+    [Theory]
+    [Soak]
     [MemberData(nameof(Rows))]
-    public void Moves_exactly_what_Ceph_moves(string row)
+    public void Moves_exactly_what_Ceph_moves(string row) => AssertSameMovement(row);
+
+    private static IEnumerable<string> ReadRows() => GoldenVectors.ReadLines("movement.tsv").Skip(1);
+
+    private static void AssertSameMovement(string row)
     {
         string[] columns = row.Split('\t');
         (int racks, int hosts, int devices) = Shapes[columns[0]];

@@ -41,6 +41,7 @@ public sealed class MapHistoryLineageTests
     }
 
     [Fact]
+    [Soak]
     public void Only_milestone_digests_are_retained_for_old_epochs()
     {
         OsdMap map = new() { Fsid = Guid.Empty, Epoch = new Epoch(1), Crush = Crush.CrushMap.CreateDefault() };

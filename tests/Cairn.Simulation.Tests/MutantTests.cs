@@ -6,6 +6,21 @@ namespace Cairn.Simulation.Tests;
 public sealed class MutantTests
 {
     [Fact]
+    public void Every_mutant_still_applies_to_the_core()
+    {
+        string root = FindRepositoryRoot();
+        foreach (SourcePatch patch in MutantSearch.ReadAll(root))
+        {
+            foreach (string file in patch.Files)
+            {
+                string source = File.ReadAllText(Path.Combine(root, file));
+                Assert.NotEqual(source, patch.Apply(file, source));
+            }
+        }
+    }
+
+    [Fact]
+    [Soak]
     public void Every_mutant_still_applies_to_the_core_and_compiles() =>
         Assert.Empty(MutantSearch.ReadAll(FindRepositoryRoot()).SelectMany(static p => MutantCore.FindErrors(FindRepositoryRoot(), p)));
 

@@ -440,7 +440,16 @@ public class StripedObjectTests
     private static byte[] Bytes(int count, int seed)
     {
         byte[] bytes = new byte[count];
-        new Random(seed).NextBytes(bytes);
+
+        // A seeded generator is slow, so one block is repeated. Its length is prime, so that no two stripe units are equal.
+        byte[] block = new byte[65_521];
+        new Random(seed).NextBytes(block);
+        for (int offset = 0; offset < count; offset += block.Length)
+        {
+            int length = Math.Min(block.Length, count - offset);
+            Array.Copy(block, 0, bytes, offset, length);
+        }
+
         return bytes;
     }
 

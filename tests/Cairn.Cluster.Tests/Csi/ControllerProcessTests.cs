@@ -8,6 +8,7 @@ using static Cairn.Cluster.Tests.Csi.CsiCluster;
 namespace Cairn.Cluster.Tests.Csi;
 
 /// <summary>Kills the controller in the middle of its calls. Its contract is tested in Cairn.Csi.Tests.</summary>
+[Soak]
 public sealed class ControllerProcessTests(SharedCluster shared) : IAsyncLifetime
 {
     private const string Pool = "csi-kills";

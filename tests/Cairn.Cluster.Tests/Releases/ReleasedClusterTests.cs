@@ -27,6 +27,7 @@ public sealed class ReleasedClusterTests : IAsyncDisposable
     [InlineData("0.1")]
     public async Task The_cluster_of_a_release_keeps_its_content_and_accepts_writes(string release)
     {
+        ClusterLimit.RecordStart();
         ReleaseManifest manifest = await UnpackAsync(release);
         await RelocateAsync(manifest);
         RenewCertificates();

@@ -20,6 +20,7 @@ public sealed class VolumeCatalogTests
     public VolumeCatalogTests() => Ok(_world.Create("v"));
 
     [Fact]
+    [Soak]
     public void A_hundred_thousand_volumes_do_not_change_the_map()
     {
         OsdMap before = _world.World.Map;
