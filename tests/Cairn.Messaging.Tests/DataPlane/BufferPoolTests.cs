@@ -20,6 +20,19 @@ public sealed class BufferPoolTests
     }
 
     [Fact]
+    public void The_memory_of_bytes_that_never_arrived_is_not_touched()
+    {
+        // The shared .NET pool keeps the array for this thread, so no other test writes to it.
+        byte[] array = new byte[1024];
+        var buffer = new PooledBuffer(array, start: 0, array.Length, share: null, pendingBytes: array.Length);
+        buffer.RecordReceived(100);
+
+        buffer.Dispose();
+
+        Assert.Equal(100, array.AsSpan().Count(BufferRelease.PoisonByte));
+    }
+
+    [Fact]
     public void A_returned_array_is_reused()
     {
         var pool = new BufferPool { MaxBytes = 9 * MiB };

@@ -123,15 +123,18 @@ internal sealed class BufferPool
         }
     }
 
-    public void Return(byte[] array)
+    public void Return(byte[] array) => Return(array, array.Length);
+
+    /// <summary>Returns a partly written array. Poisoning the rest of it would commit memory that no budget covers.</summary>
+    public void Return(byte[] array, int usedBytes)
     {
         if (array.Length < MinAlignedBytes + PageBytes)
         {
-            BufferRelease.ReturnToSharedPool(array);
+            BufferRelease.ReturnToSharedPool(array, usedBytes);
             return;
         }
 
-        BufferRelease.OnReleased(array);
+        BufferRelease.OnReleased(array.AsSpan(0, usedBytes));
         int usable = array.Length - PageBytes;
         int index = GetSizeClass(usable);
         if (index >= ClassCount || usable != GetSizeClassBytes(index))

@@ -80,10 +80,10 @@ public sealed class PooledBuffer : IDisposable
     /// <summary>Records that more bytes have arrived. From now on, they count against other clients' budget.</summary>
     internal void RecordReceived(int bytes)
     {
-        if (_share is not null && bytes > 0)
+        if (bytes > 0)
         {
             _pendingBytes -= bytes;
-            _share.Adjust(0, -bytes);
+            _share?.Adjust(0, -bytes);
         }
     }
 
@@ -121,7 +121,8 @@ public sealed class PooledBuffer : IDisposable
         Invariant.Require(references >= 0, "a buffer was disposed more times than it was retained");
         if (references == 0)
         {
-            BufferPool.Shared.Return(_array);
+            int receivedBytes = Length - _pendingBytes;
+            BufferPool.Shared.Return(_array, _start + receivedBytes);
             _share?.Release(_reservedBytes, _pendingBytes);
         }
     }
