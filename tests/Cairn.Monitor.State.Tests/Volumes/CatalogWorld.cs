@@ -18,8 +18,6 @@ namespace Cairn.Monitor.State.Tests.Volumes;
 internal sealed record Caller(ulong Id, string Host, string Entity = ClientCaps.Administrator)
 {
     public static Caller Admin { get; } = new(1, "console");
-
-    public bool FollowsMoves { get; init; } = true;
 }
 
 /// <summary>The leader of a cluster with the pools "vms" and "gold". Volumes are named NAME for the first, and gold/NAME.</summary>
@@ -70,7 +68,7 @@ internal sealed class CatalogWorld(World world)
     public ChangeResult Run(VolumeCommand command, Caller? by = null)
     {
         by ??= Caller.Admin;
-        command.Client = new VolumeClientInfo { Id = by.Id, Host = by.Host, Process = "test", FollowsMoves = by.FollowsMoves };
+        command.Client = new VolumeClientInfo { Id = by.Id, Host = by.Host, Process = "test" };
         command.Handle = command.Handle == 0 ? ++_handles : command.Handle;
         if (VolumeService.IsQuery(command))
         {

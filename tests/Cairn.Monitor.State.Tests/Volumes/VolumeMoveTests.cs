@@ -11,13 +11,6 @@ public sealed class VolumeMoveTests
     public VolumeMoveTests() => Ok(_world.Create("a"));
 
     [Fact]
-    public void A_volume_whose_client_cannot_follow_it_is_not_moved()
-    {
-        Ok(_world.Open("a", new Caller(7, "old") { FollowsMoves = false }));
-        ResultAssert.Is(ErrorCode.VolumeInUse, _world.Move("a", "gold/a"), "does not support moves");
-    }
-
-    [Fact]
     public void Only_an_administrator_of_both_pools_can_move_a_volume()
     {
         foreach (string other in (string[])["vms", "gold"])

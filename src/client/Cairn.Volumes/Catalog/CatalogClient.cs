@@ -170,7 +170,7 @@ internal sealed class CatalogClient
 
     private async Task<VolumeReply> SendWithRetryAsync(VolumeCommand command, CancellationToken cancellationToken)
     {
-        command.Client = new VolumeClientInfo { Id = Client.Id, Host = Client.HostName, Process = ProcessName, FollowsMoves = true };
+        command.Client = new VolumeClientInfo { Id = Client.Id, Host = Client.HostName, Process = ProcessName };
         for (long started = Time.GetTimestamp(); ; await Task.Delay(RetryDelay, Time, cancellationToken).NoContext())
         {
             CommandResult result = await SubmitAsync(new Command { Volume = command }, cancellationToken).NoContext();

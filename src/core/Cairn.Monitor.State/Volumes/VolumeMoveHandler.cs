@@ -204,12 +204,9 @@ internal static class VolumeMoveHandler
             editor.Map.Pools[pool].Flags.HasFlag(PoolFlags.Full) ? $"cannot {action}: pool '{editor.GetPoolName(pool)}' is full" : null,
             ErrorCode.QuotaExceeded);
         VolumeHandle[] users = [.. editor.GetUsers(source).Where(static h => h.Snapshot == 0)];
-        VolumeHandle[] outdated = [.. users.Where(static h => !h.Client.FollowsMoves)];
         VolumeHandle[] readers = [.. source.LiveHandles.Where(h => h.Snapshot != 0 && openSnapshots(h))];
         VolumeRefusedException.ThrowIf(
-            outdated.Length > 0 ? $"cannot {action}: {CatalogView.FormatUsers(outdated)} does not support moves; stop that process"
-            : readers.Length > 0 ? $"cannot {action}: a snapshot of it is open on {CatalogView.FormatUsers(readers)}"
-            : null,
+            readers.Length > 0 ? $"cannot {action}: a snapshot of it is open on {CatalogView.FormatUsers(readers)}" : null,
             ErrorCode.VolumeInUse);
         RequireAccess(editor, source, pool, users.Select(static h => h.Entity), "");
     }
