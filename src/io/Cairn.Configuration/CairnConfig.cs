@@ -119,10 +119,18 @@ public sealed class CairnConfig
     public string GetText(string name)
     {
         ConfigOption option = _catalog.Find(name) ?? throw new ArgumentException($"unknown option '{name}'", nameof(name));
-        return _values.TryGetValue(option.Name, out string? value) ? value
-            : option.Default is { } text ? ConfigSources.ExpandMetavariables(text, Path, Entity)
-            : throw new ConfigException(
-                ErrorCode.OptionMissing, $"option '{option.Name}' is not set for {Entity}{(Path is null ? "" : $" in {Path}")}");
+        if (_values.TryGetValue(option.Name, out string? value))
+        {
+            return value;
+        }
+
+        if (option.Default is not null)
+        {
+            return ConfigSources.ExpandMetavariables(option.Default, Path, Entity);
+        }
+
+        string location = Path is null ? "" : $" in {Path}";
+        throw new ConfigException(ErrorCode.OptionMissing, $"option '{option.Name}' is not set for {Entity}{location}");
     }
 
     public long GetInt64(string name) => OptionValueParser.ParseInteger(GetText(name));

@@ -45,11 +45,5 @@ public static class WireCopy
     }
 
     /// <summary>Returns a frame that shares no memory with the given one.</summary>
-    public static Frame Clone(Frame frame)
-    {
-        ProtoWriter writer = new();
-        List<ReadOnlyMemory<byte>> parts = [];
-        frame.Encode(writer, parts);
-        return FrameDecoder.Decode(writer.Written, Join(parts));
-    }
+    public static Frame Clone(Frame frame) => Encode(frame).Decode();
 }

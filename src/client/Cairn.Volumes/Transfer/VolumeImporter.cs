@@ -176,12 +176,15 @@ internal sealed class VolumeImporter(VolumePool pool)
                 $"this diff has already been applied: volume {volume} has a snapshot '{header.To}'", ErrorCode.SnapshotExists);
         }
 
-        ulong fromId = header.From is null ? 0 : DiffSnapshotNames.Find(found, header.From) is { } snapshot
-            ? snapshot.Id
-            : throw new VolumeException(
+        ulong fromId = 0;
+        if (header.From is not null)
+        {
+            fromId = DiffSnapshotNames.Find(found, header.From)?.Id ?? throw new VolumeException(
                 ErrorCode.DiffMismatch,
                 $"the diff is based on snapshot '{header.From}', which volume {volume} does not have; import the earlier diffs first, "
                 + "starting with a full diff from 'cairn volume export-diff'");
+        }
+
         await UndoInterruptedAsync(found.Record, force, cancellationToken).NoContext();
         if (force && found is { Record.Job: null, Handles.Count: > 0 })
         {

@@ -36,12 +36,17 @@ internal static class PoolSetHandler
             draft.SetPool(changed with { LastChange = draft.NextEpoch });
         }
 
-        // A typo must not look like a setting that took effect.
-        string suffix = changed.Options.ContainsKey(command.Variable) && PoolOptions.Find(command.Variable) is null
-            ? " (unknown option; stored, but ignored)"
-            : command.Variable == "pg_num" && PoolOptions.IsAutoscaled(pool) && !PoolOptions.IsAutoscaled(changed)
-            ? $" and disabled autoscaling; re-enable it with 'cairn pool set {pool.Name} pg_autoscale_mode on'"
-            : "";
+        string suffix = "";
+        if (changed.Options.ContainsKey(command.Variable) && PoolOptions.Find(command.Variable) is null)
+        {
+            // A typo must not look like a setting that took effect.
+            suffix = " (unknown option; stored, but ignored)";
+        }
+        else if (command.Variable == "pg_num" && PoolOptions.IsAutoscaled(pool) && !PoolOptions.IsAutoscaled(changed))
+        {
+            suffix = $" and disabled autoscaling; re-enable it with 'cairn pool set {pool.Name} pg_autoscale_mode on'";
+        }
+
         return ChangeResult.Ok($"set pool '{pool.Name}' {command.Variable} to {command.Value}{suffix}") with { Pool = pool.Id };
     }
 

@@ -93,10 +93,16 @@ public sealed class OpExecutor
             : CreateSuccess(results, transaction);
     }
 
-    private OpError? Run(ObjectOp step, ref StepResult result) =>
-        (step.Traits & StepTraits.UsesLeases) != 0 && _leases is not null && _leases.TryRun(step, ref result, out OpError? fault) ? fault
-        : step.IsWrite ? WriteStepExecutor.Apply(step, _context, ref result)
-        : ReadStepExecutor.Run(step, _context, out result);
+    private OpError? Run(ObjectOp step, ref StepResult result)
+    {
+        bool usesLeases = (step.Traits & StepTraits.UsesLeases) != 0;
+        if (usesLeases && _leases is not null && _leases.TryRun(step, ref result, out OpError? fault))
+        {
+            return fault;
+        }
+
+        return step.IsWrite ? WriteStepExecutor.Apply(step, _context, ref result) : ReadStepExecutor.Run(step, _context, out result);
+    }
 
     private OpOutcome CreateFailure(OpError fault) =>
         new()
