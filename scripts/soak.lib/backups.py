@@ -1,7 +1,10 @@
-"""The body of scripts/soak backups. It runs in a directory that has a development cluster."""
+"""The body of scripts/soak backups. It runs in a directory that has a development cluster. Arguments: SEED KEPT IMAGE_MIB"""
 import hashlib, json, os, random, signal, subprocess, sys, threading, time
 
-VOLUMES, KEPT, SIZE = [f"vms/v{i}" for i in range(4)], 13, 136 << 20
+VOLUMES = [f"vms/v{i}" for i in range(4)]
+SIZE = 136 << 20
+KEPT = int(sys.argv[2])
+IMAGE_SIZE = int(sys.argv[3]) << 20
 rng = random.Random(int(sys.argv[1]))
 host = os.environ["AWS_ENDPOINT_URL"].rsplit(":", 1)[0]
 TARGETS = {"minio": f"{host}:9000/backups", "cairn": f"{host}:7490/backups"}
@@ -95,7 +98,7 @@ def check_damage(target, backup):
 
 def main():
     print(f"seed {sys.argv[1]}")
-    for file, size in ("image", SIZE // 2), ("key", 32):
+    for file, size in ("image", IMAGE_SIZE), ("key", 32):
         with open(file, "w") as output:
             output.write(rng.randbytes(size // 2).hex())
     cairn("pool", "create", "vms")
@@ -126,7 +129,7 @@ def main():
     stopping.set()
     for target, url in TARGETS.items():
         backups = list_backups(target)
-        assert len(backups) >= 50, f"{target} has only {len(backups)} backups"
+        assert len(backups) >= len(VOLUMES) * KEPT - 2, f"{target} has only {len(backups)} backups"
         assert max(b["id"].split("-")[1] for b in backups) > f"{KEPT:08}" and len(backups) <= len(VOLUMES) * (KEPT + 2), "none expired"
         cairn("backup", "verify", target, *(b["id"] for b in backups))
         for backup in backups:
