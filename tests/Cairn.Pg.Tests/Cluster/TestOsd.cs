@@ -1,3 +1,4 @@
+using Cairn.Common.Checksums;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects;
@@ -48,6 +49,11 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
     /// <summary>An offset at which no object can be read until recovery writes to this OSD.</summary>
     public ulong? BadOffset { get; set; }
 
+    /// <summary>Whether a read for a reply notices <see cref="BadOffset"/> only when its bytes are touched.</summary>
+    public bool DefersReads { get; set; }
+
+    public ReadPurpose? LastReadPurpose { get; private set; }
+
     /// <summary>The latency of each read.</summary>
     public long ReadLatencyMs { get; set; }
 
@@ -96,12 +102,23 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
             _wakes.Remove(pg);
         }
 
-        _buffers.Deliver(input, lent =>
+        if (input is DataRead { Data: { } data } && ChecksummedMemory.GetDeferredData(data, out _) is not null)
         {
-            group.Handle(lent, Now, _effects);
-            ExecuteEffects(pg);
-        });
+            // Lending the bytes would touch them.
+            Run(input);
+        }
+        else
+        {
+            _buffers.Deliver(input, Run);
+        }
+
         AfterInput?.Invoke();
+
+        void Run(PgInput delivered)
+        {
+            group.Handle(delivered, Now, _effects);
+            ExecuteEffects(pg);
+        }
     }
 
     /// <summary>Returns the time of the PG's next scheduled tick.</summary>
@@ -293,14 +310,32 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
     private DataRead Read(PgId pg, ReadData read)
     {
         OnRead?.Invoke(read.Object);
+        LastReadPurpose = read.Purpose;
+        bool isBad = BadOffset - read.Offset < (ulong)read.Length;
+        if (isBad && DefersReads && read.Purpose == ReadPurpose.ClientReply)
+        {
+            uint[] checksums = new uint[read.Length / Crc32CCombiner.BlockBytes];
+            ChecksummedMemory unread = new(new byte[read.Length], 0, read.Length, checksums, new BadDeferredData());
+            return new DataRead(read.Token, unread.Memory);
+        }
+
         try
         {
-            return BadOffset - read.Offset < (ulong)read.Length ? new DataRead(read.Token, null, "bad block")
+            return isBad ? new DataRead(read.Token, null, "bad block")
                 : new DataRead(read.Token, Store.Read(pg, read.Object, read.Offset, (ulong)read.Length));
         }
         catch (ModelReadException e)
         {
             return new DataRead(read.Token, null, e.Message);
         }
+    }
+
+    private sealed class BadDeferredData : IDeferredData
+    {
+        public bool IsRead => false;
+
+        public IReadOnlyList<FileRange> Ranges => [];
+
+        public void Read() => throw new IOException("bad block");
     }
 }

@@ -1,5 +1,6 @@
 using Cairn.Common;
 using Cairn.Objects;
+using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Buffers;
 using Cairn.Pg.Effects;
@@ -72,7 +73,8 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         WaitingOp op, ObjectId state, IReadOnlyList<DataExtent> extents, Action<string?, ReadOnlyMemory<byte>[]> callback)
     {
         // A read's buffer is borrowed for one input. A write replies later than that, and so does an operation with more reads to wait for.
-        ReadPurpose purpose = op.IsWrite || extents.Count > 1 ? ReadPurpose.Client : ReadPurpose.ClientReply;
+        bool repliesLater = op.IsWrite || extents.Count > 1;
+        ReadPurpose purpose = repliesLater || InspectsData(op.Op.Steps) ? ReadPurpose.Client : ReadPurpose.ClientReply;
         var data = new ReadOnlyMemory<byte>[extents.Count];
         int left = data.Length;
         string? error = null;
@@ -122,5 +124,21 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         Memory<byte> copy = pg.Environment.Allocate(op.ConnectionToken, bytes.Length);
         bytes.CopyTo(copy);
         return copy;
+    }
+
+    /// <summary>
+    /// Whether a step looks at the bytes. Their read must not be deferred, or a bad block would throw inside the PG and stop the OSD.
+    /// </summary>
+    private static bool InspectsData(IReadOnlyList<ObjectOp> steps)
+    {
+        for (int i = 0; i < steps.Count; i++)
+        {
+            if (steps[i] is ChecksumOp or CompareExtentOp)
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 }
