@@ -15,7 +15,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>This monitor's Raft node: DotNext's Raft over TLS, with a log that is flushed before it replies.</summary>
-internal sealed class RaftNode : IAsyncDisposable
+internal sealed class RaftNode : ILeaderView, IAsyncDisposable
 {
     // The entire backlog of a lagging follower is sent in one request. With the default limit (the election timeout), it would be canceled
     // and restarted forever. Elections do not depend on this timeout.
@@ -60,13 +60,10 @@ internal sealed class RaftNode : IAsyncDisposable
 
     public required RaftTls Tls { get; init; }
 
-    /// <summary>The leader as far as this monitor knows, or null if there is none.</summary>
     public MonitorPeer? Leader => Cluster.Leader is { } leader ? _peers.GetValueOrDefault(leader.EndPoint) : null;
 
-    /// <summary>A token that is canceled when <see cref="Leader"/> changes. Read this token before reading the leader.</summary>
     public CancellationToken LeaderChangeToken => Volatile.Read(ref _leaderChange).Token;
 
-    /// <summary>Whether this monitor believes that it is the leader. Only a read barrier or a commit proves it.</summary>
     public bool IsLeader => Cluster.Leader is { IsRemote: false } && !Cluster.LeadershipToken.IsCancellationRequested;
 
     /// <summary>The current Raft term, or 0 if there has never been a leader.</summary>

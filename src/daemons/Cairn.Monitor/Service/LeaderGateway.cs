@@ -20,7 +20,7 @@ namespace Cairn.Monitor.Service;
 /// over gRPC otherwise.
 /// </summary>
 internal sealed class LeaderGateway(
-    RaftNode node, EntityIdentity identity, MonitorSettings settings, MonitorMembership members, TimeProvider time) : IDisposable
+    ILeaderView node, EntityIdentity identity, MonitorSettings settings, MonitorMembership members, TimeProvider time) : IDisposable
 {
     // A monitor that forwards a request sets this header to the original caller.
     private const string OnBehalfOfHeader = "cairn-on-behalf-of";

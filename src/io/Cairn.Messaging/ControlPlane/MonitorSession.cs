@@ -529,10 +529,9 @@ public sealed class MonitorSession : IMonitorSession
     private async Task<MonitorSelector.Monitor?> WaitForFirstCompletedAsync<T>(
         Dictionary<MonitorSelector.Monitor, (IDisposable, Task<T> Answer)> pendingCalls)
     {
-        using CancellationTokenSource timer = new(_lastResponder is not null ? HedgeDelay : InitialHedgeDelay, Time);
-        Task timeout = Task.Delay(Timeout.InfiniteTimeSpan, Time, timer.Token);
-        await Task.WhenAny([timeout, .. pendingCalls.Values.Select(static a => a.Answer)]).ConfigureAwait(false);
-        await timer.CancelAsync().ConfigureAwait(false);
+        TimeSpan delay = _lastResponder is not null ? HedgeDelay : InitialHedgeDelay;
+        Task firstAnswer = Task.WhenAny(pendingCalls.Values.Select(static a => a.Answer));
+        await firstAnswer.WaitAsync(delay, Time, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return pendingCalls.FirstOrDefault(static a => a.Value.Answer.IsCompleted).Key;
     }
 
