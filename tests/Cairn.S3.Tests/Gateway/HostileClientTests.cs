@@ -40,6 +40,27 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.Equal("AccessDenied", await SendAsync("PUT", "k", null, "x-amz-acl: public-read"));
     }
 
+    [Theory]
+    [InlineData("StringEquals", "secret")]
+    [InlineData("StringNotEquals", "public")]
+    public async Task A_condition_on_the_source_applies_to_the_copy_of_a_part(string comparison, string key)
+    {
+        await PutAsync("secret", "x");
+        await PutAsync("public", "y");
+        await AllowAnyoneAsync();
+        using HttpResponseMessage created = await Anonymous.PostAsync($"{S3.Gateways[0].GetUrl(false)}/{Name}/k?uploads", null);
+        string id = GetField(await created.Content.ReadAsStringAsync(), "UploadId");
+        string part = $"k?partNumber=1&uploadId={id}";
+
+        await AllowAnyoneAsync(denied: $$"""
+            "Action": "s3:PutObject", "Condition": {"{{comparison}}": {"s3:x-amz-copy-source": "{{Name}}/{{key}}"} }
+            """);
+
+        Assert.Equal("AccessDenied", await SendAsync("PUT", part, null, $"x-amz-copy-source: {Name}/secret"));
+        Assert.Equal("AccessDenied", await SendAsync("PUT", part, null, $"x-amz-copy-source: /{Name}/%73ecret"));
+        Assert.Equal("OK", await SendAsync("PUT", part, null, $"x-amz-copy-source: {Name}/public"));
+    }
+
     [Fact]
     public async Task A_completion_cannot_claim_an_encryption_that_the_upload_lacks()
     {
