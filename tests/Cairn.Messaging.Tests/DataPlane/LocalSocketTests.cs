@@ -87,9 +87,11 @@ public sealed class LocalSocketTests : IDisposable
         DataConnector connector = new(
             _cluster.CreateOptions(EntityName.Client("admin")) with { ConnectTimeout = TimeSpan.FromMilliseconds(200) });
 
-        await Assert.ThrowsAnyAsync<Exception>(
+        Exception failure = await Assert.ThrowsAnyAsync<Exception>(
             () => connector.ConnectAsync(new HostPort("192.0.2.1", 6800), Osd, new RecordingHandler(), CancellationToken.None));
 
+        // The type depends on whether this host has a route to the address.
+        Assert.True(failure is TimeoutException or IOException, failure.ToString());
         Assert.False(other.Poll(0, SelectMode.SelectRead));
     }
 
