@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
+using System.Text.RegularExpressions;
 using Cairn.Client;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
@@ -57,7 +58,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         }
 
         await Open().RemoveAsync([.. (await CheckAsync()).Select(static backup => backup.Id)]);
-        Assert.Empty(_objects);
+        Assert.All(_objects.Keys, static path => Assert.Matches("(inventory|removed)$", path));
     }
 
     [Fact]
@@ -212,6 +213,43 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         Assert.Equal(first.Id, (await Open().VerifyAsync([]).SingleAsync(static result => result.Problem != "")).Backup.Id);
         _objects[path] = lost!;
         Assert.Equal(2, (await CheckAsync()).Length);
+    }
+
+    [Theory]
+    [InlineData(@"\.manifest")]
+    [InlineData(@"\.manifest|inventory")]
+    [InlineData("/")]
+    public async Task A_backup_to_a_partly_copied_target_keeps_the_finished_backups(string missing)
+    {
+        await WriteAsync(writes: 1);
+        await BackUpAsync();
+        await BackUpAsync();
+        Dictionary<string, byte[]> late = _objects.Where(o => Regex.IsMatch(o.Key, missing)).ToDictionary();
+        foreach (string path in late.Keys)
+        {
+            _objects.TryRemove(path, out _);
+        }
+
+        await BackUpAsync();
+
+        foreach ((string path, byte[] content) in late)
+        {
+            _objects[path] = content;
+        }
+
+        Assert.Equal(3, (await CheckAsync()).Length);
+    }
+
+    [Fact]
+    public async Task A_backup_deletes_the_temporary_files_of_killed_writers()
+    {
+        string records = $"backups/{_volume.Id[..BackupChain.IdLength]}";
+        _objects[$"{records}/inventory.{Guid.NewGuid():N}.partial"] = [];
+        _objects[$"{records}/00000001-abcdef01.removed.{Guid.NewGuid():N}.partial"] = [];
+
+        await BackUpAsync();
+
+        await AssertCleanAsync();
     }
 
     [Fact]

@@ -55,6 +55,27 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
     }
 
     [Fact]
+    public async Task Space_is_freed_without_an_inventory_once_the_list_of_backups_is_confirmed()
+    {
+        await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+        string removed = await CreateAsync();
+        string kept = await CreateAsync("--full");
+        string chain = kept[..BackupChain.IdLength];
+        File.Delete($"{Work}/target/backups/{chain}/inventory");
+        CliResult refused = await Cluster.TryCairnAsync("backup", "rm", _name, removed);
+        ErrorAssert.Printed(ErrorCode.NotFound, refused.Error, "backup adopt");
+
+        string shown = await Cluster.CairnAsync("backup", "adopt", _name);
+        string code = shown.Split("--confirm")[1].Trim();
+        await Cluster.CairnAsync("backup", "adopt", _name, "--confirm", code, "--format", "json");
+
+        Assert.Contains(kept, shown);
+        Assert.Single(Directory.GetDirectories($"{Work}/target/data/{chain}"));
+        Assert.Contains("nothing to adopt", await Cluster.CairnAsync("backup", "adopt", _name));
+        await Cluster.CairnAsync("backup", "verify", _name);
+    }
+
+    [Fact]
     public async Task Files_that_are_planted_in_a_directory_neither_overwrite_others_nor_stop_backups()
     {
         await File.WriteAllTextAsync($"{Work}/victim", "intact");

@@ -1,5 +1,3 @@
-using System.Collections.Concurrent;
-using System.Text.RegularExpressions;
 using Cairn.Backups.Stores;
 
 namespace Cairn.Backups.Tests;
@@ -9,7 +7,6 @@ public sealed class UnreliableTargetTests : IDisposable
 {
     private const string ChainId = "0123456789abcdef";
     private const string Inventory = $"backups/{ChainId}/inventory";
-    private const string TrustListing = "trust-listing";
 
     private readonly UnreliableStore _store = new();
     private readonly BackupRepository _repository;
@@ -36,7 +33,7 @@ public sealed class UnreliableTargetTests : IDisposable
         await AssertRestorableAsync(2, 3);
         ErrorAssert.Is(ErrorCode.IoError, Assert.IsType<BackupException>(failure), "listing");
         await RemoveAsync(2, 3);
-        Assert.Empty(_store.Objects);
+        AssertAllRemoved();
     }
 
     [Fact]
@@ -105,25 +102,52 @@ public sealed class UnreliableTargetTests : IDisposable
 
         _store.Unlisted = null;
         await AssertRestorableAsync(2, 3, 4);
-        _store.Objects[TrustListing] = [];
+        await AdoptAsync();
         await RemoveAsync(2, 3);
         Assert.All(ListData(), static path => Assert.Contains(GetName(4), path, StringComparison.Ordinal));
     }
 
     [Fact]
-    public async Task A_corrupt_inventory_blocks_only_the_freeing_of_space_until_it_is_replaced_and_the_listing_is_trusted()
+    public async Task Adopted_backups_survive_an_incomplete_listing()
+    {
+        await CreateBackupsOfAnIdleVolumeAsync();
+        _store.Objects.TryRemove(Inventory, out _);
+        await AdoptAsync();
+        _store.Unlisted = "/0000000[23]-";
+
+        await Record.ExceptionAsync(() => RemoveAsync(1));
+
+        _store.Unlisted = null;
+        await AssertRestorableAsync(2, 3);
+    }
+
+    [Fact]
+    public async Task An_adoption_is_refused_if_the_target_hides_a_backup_that_was_shown()
+    {
+        await CreateBackupsOfAnIdleVolumeAsync();
+        _store.Objects.TryRemove(Inventory, out _);
+        BackupAdoption shown = await _repository.PlanAdoptionAsync();
+        _store.Unlisted = "/00000003-";
+
+        ErrorAssert.Is(ErrorCode.ConcurrentChange, await Assert.ThrowsAsync<BackupException>(() => _repository.AdoptAsync(shown.Code)));
+
+        Assert.DoesNotContain(Inventory, _store.Objects.Keys);
+    }
+
+    [Fact]
+    public async Task A_corrupt_inventory_blocks_only_the_freeing_of_space_until_the_backups_are_adopted()
     {
         await CreateAsync(1, owner: 1);
         await CreateAsync(2, owner: 2);
         _store.Objects[Inventory] = [1, 2, 3];
 
-        ErrorAssert.Is(ErrorCode.DataCorrupt, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), Inventory);
+        ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), Inventory);
 
         await AssertRestorableAsync(2);
         await CreateAsync(3, owner: 2);
-        _store.Objects[TrustListing] = [];
+        await AdoptAsync();
         await RemoveAsync(2, 3);
-        Assert.Equal(TrustListing, Assert.Single(_store.Objects.Keys));
+        AssertAllRemoved();
     }
 
     [Fact]
@@ -135,7 +159,7 @@ public sealed class UnreliableTargetTests : IDisposable
         await CreateAsync(4, owner: 4);
         await CreateAsync(5, owner: 4);
 
-        ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), TrustListing);
+        ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), "backup adopt");
 
         _store.Unlisted = null;
         await AssertRestorableAsync(2, 3, 4, 5);
@@ -174,7 +198,7 @@ public sealed class UnreliableTargetTests : IDisposable
         BackupVerification damaged = await _repository.VerifyAsync([]).SingleAsync(static result => result.Problem != "");
         Assert.Equal(GetName(2), damaged.Backup.Name);
         await RemoveAsync(2, 4);
-        Assert.Empty(_store.Objects);
+        AssertAllRemoved();
     }
 
     [Fact]
@@ -255,6 +279,14 @@ public sealed class UnreliableTargetTests : IDisposable
 
     private string[] ListData() => [.. _store.Objects.Keys.Where(static path => path.StartsWith("data/", StringComparison.Ordinal))];
 
+    private void AssertAllRemoved() => Assert.All(_store.Objects.Keys, static path => Assert.Matches("(inventory|removed)$", path));
+
+    private async Task AdoptAsync()
+    {
+        BackupAdoption shown = await _repository.PlanAdoptionAsync();
+        await _repository.AdoptAsync(shown.Code);
+    }
+
     private void LoseRecords(int number)
     {
         _store.Objects.TryRemove($"backups/{ChainId}/{GetName(number)}.start", out _);
@@ -286,6 +318,7 @@ public sealed class UnreliableTargetTests : IDisposable
         }
 
         await Chain.WriteManifestAsync(name, [SegmentObjects.From(0, GetName(owner), index)], default);
+        await Chain.FinishAsync(name, default);
     }
 
     private async Task AssertRestorableAsync(params int[] numbers)
@@ -293,62 +326,6 @@ public sealed class UnreliableTargetTests : IDisposable
         await foreach (BackupVerification result in _repository.VerifyAsync(GetIds(numbers)))
         {
             Assert.Equal("", result.Problem);
-        }
-    }
-
-    private sealed class UnreliableStore : IBackupStore
-    {
-        public int Requests;
-
-        public ConcurrentDictionary<string, byte[]> Objects { get; set; } = new();
-
-        /// <summary>The number of objects at which writes fail.</summary>
-        public int Capacity { get; set; } = int.MaxValue;
-
-        /// <summary>A pattern for the paths that listings omit, although they can be read.</summary>
-        public string? Unlisted { get; set; }
-
-        /// <summary>Selects the requests, by number, that see an empty target.</summary>
-        public Func<int, bool> IsEmptyAt { get; set; } = static _ => false;
-
-        public Task<byte[]?> ReadAsync(string path, CancellationToken token) =>
-            Task.FromResult(StartRequest().GetValueOrDefault(path)?.ToArray());
-
-        public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token)
-        {
-            if (Objects.Count >= Capacity)
-            {
-                throw new BackupException(ErrorCode.IoError, "the target is full");
-            }
-
-            StartRequest()[path] = [.. content];
-            return Task.CompletedTask;
-        }
-
-        public Task DeleteAsync(string path, CancellationToken token)
-        {
-            StartRequest().TryRemove(path, out _);
-            return Task.CompletedTask;
-        }
-
-        public Task<List<string>> ListAsync(string path, CancellationToken token)
-        {
-            IEnumerable<string> names = StartRequest().Keys
-                .Where(key => key.StartsWith($"{path}/", StringComparison.Ordinal))
-                .Where(key => Unlisted is null || !Regex.IsMatch(key, Unlisted))
-                .Select(key => key[(path.Length + 1)..].Split('/')[0]);
-            return Task.FromResult(names.Distinct().Order(StringComparer.Ordinal).ToList());
-        }
-
-        public void Dispose()
-        {
-            // Nothing stays open.
-        }
-
-        private ConcurrentDictionary<string, byte[]> StartRequest()
-        {
-            int request = Interlocked.Increment(ref Requests);
-            return IsEmptyAt(request) ? new() : Objects;
         }
     }
 }

@@ -1,8 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
-using System.Runtime.InteropServices;
 using System.Security.Cryptography;
-using System.Text;
 using System.Text.RegularExpressions;
 using Cairn.Backups.Format;
 using Cairn.Backups.Stores;
@@ -15,8 +13,7 @@ namespace Cairn.Backups;
 /// and only then reads that. The collector reads the records after it has chosen its candidates. So either the collector sees the new
 /// references, or the writer sees the removal.
 /// <para>
-/// That a record cannot be found does not prove that its backup has been removed. Writers therefore keep the names in an inventory, and a
-/// removal leaves a tombstone. The collector deletes data only if every known backup has either a record or a tombstone.
+/// <see cref="ChainState"/> and <see cref="CollectionPlan"/> make the decisions, and allow for a target that hides files.
 /// </para>
 /// </remarks>
 internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec codec, string id)
@@ -27,24 +24,22 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// <summary>Enough for at least 32 TiB of data.</summary>
     private const int MaxManifestBytes = IBackupStore.MaxObjectBytes - (2 << 20);
 
-    private const string Start = ".start";
-    private const string End = ".manifest";
-    private const string Inventory = "inventory";
-    private const string Tombstone = ".removed";
-    private const string PartialMark = "partial";
-    private const string TrustListing = "trust-listing";
+    private const string Start = ChainState.Start;
+    private const string End = ChainState.Manifest;
+    private const string Tombstone = ChainState.Tombstone;
+    private const string InventoryFile = "inventory";
 
     /// <summary>The backups that this instance has removed while the target had no room for their tombstones.</summary>
     private readonly HashSet<string> _pendingTombstones = [];
 
     private string Records => $"backups/{id}";
 
-    private string InventoryPath => $"{Records}/{Inventory}";
+    private string InventoryPath => $"{Records}/{InventoryFile}";
 
     public static bool IsBackupId(string text) => IdPattern().IsMatch(text);
 
     /// <summary>Whether several processes may write this object at the same time.</summary>
-    public static bool HasSeveralWriters(string path) => Path.GetFileName(path) == Inventory || Path.GetExtension(path) == Tombstone;
+    public static bool HasSeveralWriters(string path) => Path.GetFileName(path) == InventoryFile || Path.GetExtension(path) == Tombstone;
 
     public static ParallelOptions InParallel(CancellationToken token, int limit = Concurrency) =>
         new() { MaxDegreeOfParallelism = limit, CancellationToken = token };
@@ -57,22 +52,25 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             : throw new BackupException(ErrorCode.LimitExceeded, "the volume's backups have used up their sequence numbers");
 
     /// <summary>Lists the backups, oldest first, including those that have lost one or both of their records.</summary>
-    public async Task<BackupInfo[]> ListAsync(CancellationToken token)
+    public async Task<BackupInfo[]> ListAsync(CancellationToken token) => await ListAsync(await ReadStateAsync(token), token);
+
+    public async Task<BackupInfo[]> ListAsync(ChainState state, CancellationToken token)
     {
-        RecordListing listing = await ListRecordsAsync(token);
-        HashSet<string> files = [.. listing.All];
-        BackupInfo?[] backups = [.. GetUnremoved(listing).Select(name => new BackupInfo($"{id}-{name}", false))];
+        string[] names = state.GetBackups();
+        BackupInfo?[] backups = new BackupInfo?[names.Length];
         await Parallel.ForAsync(0, backups.Length, InParallel(token), async (i, limit) =>
         {
-            BackupInfo backup = backups[i]!;
-            backup = backup with { IsComplete = files.Contains(backup.Name + Start) && files.Contains(backup.Name + End) };
+            string name = names[i];
+            bool isStarted = state.Has(name + Start);
+            bool isComplete = isStarted && state.Has(name + End);
+            BackupInfo backup = new($"{id}-{name}", isComplete) { IsStarted = isStarted, IsUnfinished = state.IsUnfinished(name) };
             try
             {
-                backups[i] = backup with { Record = await ReadStartAsync(backup.Name, limit) };
+                backups[i] = backup with { Record = await ReadStartAsync(state, name, limit) };
             }
             catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
             {
-                bool isRemoved = files.Contains(backup.Name + Start) && !await ExistsAsync(backup.Name, limit);
+                bool isRemoved = isStarted && !await ExistsAsync(name, limit);
                 backups[i] = isRemoved ? null : backup with { Damage = e.Message };
             }
         });
@@ -82,22 +80,69 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public async Task<bool> ExistsAsync(string name, CancellationToken token) =>
         await store.ReadAsync($"{Records}/{name}{Start}", token) is not null;
 
-    /// <summary>Writes a backup's start record, and replaces the inventory with the backups that have not been removed.</summary>
+    /// <summary>Enters a backup in the inventory as unfinished, and writes its start record.</summary>
     public async Task<(BackupInfo Backup, int Bytes)> StartAsync(string name, StartRecord record, CancellationToken token)
     {
-        int bytes = await WriteAsync($"{Records}/{name}{Start}", record.ToByteArray(), token);
-        RecordListing listing = await ListRecordsAsync(token);
-        List<string> lines = [.. GetUnremoved(listing).Union([name])];
-        bool hasHistory = listing.Owners.Length > 0 || listing.All.Any(static file => Path.GetExtension(file) == End);
-        bool isFirst = !hasHistory && listing.Inventory == InventoryState.Absent && listing.Listed.Contains(name + Start);
-        if (!isFirst && listing.Inventory != InventoryState.Complete)
+        ChainState state = await ReadStateAsync(token);
+        Inventory inventory = state.GetNextInventory();
+        inventory.Backups.Add(name);
+        inventory.Covered.Add(name);
+        inventory.Unfinished[name] = record;
+
+        // The parent's writer may have been killed just after it wrote the manifest.
+        inventory.Unfinished.Remove(record.Parent);
+        int bytes = await WriteAsync(InventoryPath, inventory.ToByteArray(), token);
+        bytes += await WriteAsync($"{Records}/{name}{Start}", record.ToByteArray(), token);
+        return (new BackupInfo($"{id}-{name}", IsComplete: false) { Record = record }, bytes);
+    }
+
+    /// <summary>Records that a backup has its manifest, so that it is never taken for an interrupted one.</summary>
+    public async Task<int> FinishAsync(string name, CancellationToken token)
+    {
+        ChainState state = await ReadStateAsync(token);
+
+        // Killed writers leave these files. If a writer is still running, its write fails and changes nothing.
+        foreach (string file in state.Listed.Where(static file => TemporaryPattern().IsMatch(file)))
         {
-            lines.Add(PartialMark);
+            await store.DeleteAsync($"{Records}/{file}", token);
         }
 
-        byte[] inventory = Encoding.ASCII.GetBytes(string.Join('\n', lines));
-        bytes += await WriteAsync(InventoryPath, inventory, token);
-        return (new BackupInfo($"{id}-{name}", IsComplete: false) { Record = record }, bytes);
+        Inventory inventory = state.GetNextInventory();
+        inventory.Unfinished.Remove(name);
+        return await WriteAsync(InventoryPath, inventory.ToByteArray(), token);
+    }
+
+    /// <summary>Makes the inventory cover all data of a state, for which the user has confirmed that it shows every backup.</summary>
+    public async Task AdoptAsync(ChainState confirmed, CancellationToken token)
+    {
+        ChainState state = await ReadStateAsync(token);
+        if (!state.HasSameRecords(confirmed))
+        {
+            throw new BackupException(ErrorCode.ConcurrentChange, $"{Records} has changed during the adoption; try again");
+        }
+
+        Inventory inventory = confirmed.GetNextInventory();
+        inventory.Covered.Clear();
+        inventory.Covered.AddRange(inventory.Backups.Union(confirmed.Owners));
+        await WriteAsync(InventoryPath, inventory.ToByteArray(), token);
+    }
+
+    /// <summary>Lists the records, and tries to read those that are expected but not listed.</summary>
+    public async Task<ChainState> ReadStateAsync(CancellationToken token)
+    {
+        List<string> directories = await store.ListAsync($"data/{id}", token);
+        List<string> listed = await store.ListAsync(Records, token);
+        Inventory inventory = await ReadInventoryAsync(token);
+        ChainState state = new(id, [.. listed], [.. directories.Where(IsName)], inventory) { PendingTombstones = [.. _pendingTombstones] };
+
+        IEnumerable<string> expected = state.GetBackups().Union(state.Owners.Except(inventory.Covered));
+        IEnumerable<string> records = expected.SelectMany(static name => new[] { name + Start, name + End });
+        state.Unlisted.UnionWith(await FindExistingAsync(records.Except(listed), token));
+
+        // A removal writes the tombstone before it deletes the start record, so they are read in the opposite order.
+        IEnumerable<string> tombstones = state.GetBackups().Where(name => !state.Has(name + Start)).Select(static name => name + Tombstone);
+        state.Unlisted.UnionWith(await FindExistingAsync(tombstones.Except(listed), token));
+        return state;
     }
 
     public Task<int> WriteManifestAsync(string name, IEnumerable<SegmentObjects> segments, CancellationToken token) =>
@@ -134,6 +179,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// <summary>Removes a backup, but not its data. If this is interrupted, the start record still shows when it expires.</summary>
     public async Task RemoveAsync(string name, CancellationToken token)
     {
+        // The manifest goes first, so that no new backup can build on one that has a tombstone.
+        await store.DeleteAsync($"{Records}/{name}{End}", token);
         try
         {
             await WriteTombstoneAsync(name, token);
@@ -144,7 +191,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             _pendingTombstones.Add(name);
         }
 
-        foreach (string suffix in (string[])[End, $"{End}.partial", Start])
+        foreach (string suffix in (string[])[$"{End}.partial", $"{Start}.partial", Start])
         {
             await store.DeleteAsync($"{Records}/{name}{suffix}", token);
         }
@@ -158,17 +205,30 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// <returns>The path of an object that a backup needs, but that does not exist, or null.</returns>
     public async Task<string?> CollectAsync(CancellationToken token)
     {
-        string? missing = await SweepAsync(token);
+        CollectionPlan plan = await PlanCollectionAsync(token);
+        foreach (IGrouping<string, DataFile> files in plan.Garbage.GroupBy(static file => file.Owner))
+        {
+            await DeleteDataAsync(files.Key, files.Select(static file => file.Name), token);
+        }
+
+        foreach (string name in plan.Tombstones)
+        {
+            await store.DeleteAsync($"{Records}/{name}{Tombstone}", token);
+        }
+
         foreach (string name in _pendingTombstones)
         {
             await WriteTombstoneAsync(name, token);
         }
 
         _pendingTombstones.Clear();
-        return missing;
+        return plan.Missing;
     }
 
     private static BackupException CreateDamage(string path, string problem) => new(ErrorCode.DataCorrupt, $"{path} {problem}");
+
+    private static bool IsValid(StartRecord record) =>
+        record is { Size: >= 0, CreatedUnixMs: >= 0 and < 253_402_300_800_000 } && record.Size % SegmentMap.BlockBytes == 0;
 
     private async Task WriteTombstoneAsync(string name, CancellationToken token)
     {
@@ -180,137 +240,64 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
     }
 
-    private async Task<string?> SweepAsync(CancellationToken token)
+    private async Task<CollectionPlan> PlanCollectionAsync(CancellationToken token)
     {
-        (RecordListing listing, Marks marks) = await MarkStableAsync(token);
-        List<string> records = listing.Listed;
-        bool hasBackups = GetNames(records).Any();
-        if (marks.Orphan is { } orphan)
+        while (true)
         {
-            bool isNewest = !records.Any(file => Path.GetExtension(file) == End && string.CompareOrdinal(file, orphan) > 0);
-            return isNewest ? null : $"{Records}/{orphan}{End}";
-        }
-
-        string? missing = null;
-        foreach (string owner in listing.Owners.Union(marks.Objects.Keys))
-        {
-            HashSet<string> files = [.. await ListDataAsync(owner, token)];
-            string[] needed =
-                [.. marks.Objects.GetValueOrDefault(owner, []).Select(static o => $"{o.Segment}.{(o.Pack < 0 ? "index" : o.Pack)}")];
-            missing ??= needed.FirstOrDefault(file => !files.Contains(file)) is { } lost ? $"{GetDataDirectory(owner)}/{lost}" : null;
-            if (marks.Owners.Contains(owner))
+            ChainState state = await ReadStateAsync(token);
+            ChainReferences references = await ReadReferencesAsync(state, token);
+            List<DataFile> stored = [];
+            foreach (string owner in state.Owners.Union(references.Needed.Select(static file => file.Owner)))
             {
-                continue;
+                List<string> files = await ListDataAsync(owner, token);
+                stored.AddRange(files.Where(static file => DataPattern().IsMatch(file)).Select(file => new DataFile(owner, file)));
             }
 
-            string[] garbage = [.. files.Except(needed).Where(static file => DataPattern().IsMatch(file))];
-            if (garbage.Length > 0)
+            // Reading is not atomic, so a single pass could miss both a backup that is being removed and its new successor.
+            ChainState after = await ReadStateAsync(token);
+            if (state.HasSameRecords(after))
             {
-                await RequireAllBackupsKnownAsync(listing, token);
-                await DeleteDataAsync(owner, garbage, token);
+                return CollectionPlan.Create(state, references, stored);
             }
-        }
-
-        // Another collector may have deleted what was needed by a backup that it has removed, or a new backup may need the inventory.
-        List<string> current = await store.ListAsync(Records, token);
-        if (!records.SequenceEqual(current))
-        {
-            return null;
-        }
-
-        // A tombstone is needed for as long as anything else names its backup.
-        HashSet<string> named = [];
-        if (hasBackups)
-        {
-            named = [.. listing.Inventoried, .. listing.Owners, .. GetNames(records)];
-        }
-        else if (listing.Inventory != InventoryState.Absent)
-        {
-            await store.DeleteAsync(InventoryPath, token);
-        }
-
-        foreach (string name in GetRemoved(records).Except(named))
-        {
-            await store.DeleteAsync($"{Records}/{name}{Tombstone}", token);
-        }
-
-        return missing;
-    }
-
-    /// <summary>Without a complete inventory, only the user can confirm that the listing shows every backup.</summary>
-    private async Task RequireAllBackupsKnownAsync(RecordListing listing, CancellationToken token)
-    {
-        if (listing.Inventory == InventoryState.Complete)
-        {
-            return;
-        }
-
-        // An empty listing is never trusted, because even the removal of the last backup leaves a tombstone.
-        byte[]? consent = await store.ReadAsync(TrustListing, token);
-        if (consent is null || listing.Listed.Count == 0)
-        {
-            throw new BackupException(
-                ErrorCode.NotFound,
-                $"cannot free space: {InventoryPath} does not cover the volume's oldest backups (release 0.1 wrote none); if "
-                + $"'cairn backup ls' shows every backup that you need, create the empty file '{TrustListing}' next to "
-                + $"'{BackupRepository.Header}' in the target and try again, or delete data/{id} if you need no backup of this volume");
         }
     }
 
-    /// <summary>Lists the records, and tries to read those that are expected but not listed.</summary>
-    private async Task<RecordListing> ListRecordsAsync(CancellationToken token)
+    private async Task<ChainReferences> ReadReferencesAsync(ChainState state, CancellationToken token)
     {
-        List<string> directories = await store.ListAsync($"data/{id}", token);
-        string[] owners = [.. directories.Where(IsName)];
-        List<string> listed = await store.ListAsync(Records, token);
-        (InventoryState state, string[] inventoried) = await ReadInventoryAsync(listed, token);
-
-        string[] expected = [.. inventoried.Union(owners).Except(GetRemoved(listed)).Except(_pendingTombstones).Union(GetNames(listed))];
-        IEnumerable<string> records = expected.SelectMany(static name => new[] { name + Start, name + End });
-        List<string> unlisted = await FindExistingAsync(records.Except(listed), token);
-
-        // A removal writes the tombstone before it deletes the records, so they are read in the opposite order.
-        string[] absent = [.. expected.Except(GetNames(listed.Concat(unlisted)))];
-        unlisted.AddRange(await FindExistingAsync(absent.Select(static name => name + Tombstone), token));
-
-        RecordListing listing = new(listed, unlisted, state) { Owners = owners, Inventoried = inventoried };
-        foreach (string name in absent.Except(GetRemoved(unlisted)))
+        ChainReferences references = new();
+        foreach (string name in state.GetBackups())
         {
-            if (inventoried.Contains(name))
+            try
             {
-                listing.Lost.Add(name);
-            }
-            else if (state == InventoryState.Complete)
-            {
-                // Data without a tombstone is normal only if release 0.1 may have removed its backup.
-                List<string> files = await ListDataAsync(name, token);
-                if (files.Count > 0)
+                if (state.Has(name + End))
                 {
-                    listing.Lost.Add(name);
+                    references.AddManifest(name, await ReadManifestAsync(name, token));
+                }
+                else
+                {
+                    references.Starts[name] = await ReadStartAsync(state, name, token);
                 }
             }
+            catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
+            {
+                // The plan reports the backup, unless it has just been removed.
+            }
         }
 
-        return listing;
+        return references;
     }
 
-    private async Task<(InventoryState State, string[] Names)> ReadInventoryAsync(List<string> listed, CancellationToken token)
+    private async Task<Inventory> ReadInventoryAsync(CancellationToken token)
     {
-        byte[]? stored = await store.ReadAsync(InventoryPath, token);
-        if (stored is null)
+        try
         {
-            return (listed.Contains(Inventory) ? InventoryState.Damaged : InventoryState.Absent, []);
+            return await ReadAsync(InventoryPath, Inventory.Parser, i => i.Backups.All(IsName) && i.Unfinished.Values.All(IsValid), token);
         }
-
-        byte[]? content = codec.TryDecode(InventoryPath, stored, MaxManifestBytes);
-        if (content is null)
+        catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
-            return (InventoryState.Damaged, []);
+            // An empty inventory allows no deletion. The collector reports that when it finds garbage.
+            return new Inventory();
         }
-
-        string[] lines = Encoding.ASCII.GetString(content).Split('\n');
-        InventoryState state = lines.Contains(PartialMark) ? InventoryState.Partial : InventoryState.Complete;
-        return (state, [.. lines.Where(IsName)]);
     }
 
     private async Task<List<string>> FindExistingAsync(IEnumerable<string> files, CancellationToken token)
@@ -327,114 +314,18 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         return [.. found];
     }
 
-    /// <summary>A listing is not atomic, so a single one could miss both a backup that is being removed and its new successor.</summary>
-    private async Task<(RecordListing Listing, Marks Marks)> MarkStableAsync(CancellationToken token)
-    {
-        while (true)
-        {
-            RecordListing listing = await ListRecordsAsync(token);
-            Marks? marks = null;
-            BackupException? damage = null;
-            try
-            {
-                marks = await MarkAsync(listing.Listed, token);
-            }
-            catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
-            {
-                damage = e;
-            }
-
-            List<string> after = await store.ListAsync(Records, token);
-            if (!listing.Listed.SequenceEqual(after))
-            {
-                continue;
-            }
-
-            RequireComplete(listing);
-            if (damage is not null)
-            {
-                throw new BackupException(
-                    damage.Code, $"cannot free space: {damage.Message}; remove that backup with 'cairn backup rm'", damage);
-            }
-
-            return (listing, marks!);
-        }
-    }
-
-    /// <summary>A listing that omits one file may omit others, so nothing may be deleted because of it.</summary>
-    private void RequireComplete(RecordListing listing)
-    {
-        if (listing.Inventory == InventoryState.Damaged)
-        {
-            throw new BackupException(
-                ErrorCode.DataCorrupt,
-                $"cannot free space: {InventoryPath} is corrupt; create a backup, which replaces that file, or delete the file");
-        }
-
-        bool omitsInventory = listing.Inventory != InventoryState.Absent && !listing.Listed.Contains(Inventory);
-        string? omitted = omitsInventory ? Inventory : listing.Unlisted.FirstOrDefault();
-        if (omitted is not null)
-        {
-            throw new BackupException(
-                ErrorCode.IoError,
-                $"cannot free space: the target's listing omits {Records}/{omitted}, which exists; no data was deleted. "
-                + "Check the target, and try again");
-        }
-
-        if (listing.Lost.Count > 0)
-        {
-            throw new BackupException(
-                ErrorCode.DataCorrupt,
-                $"cannot free space: the records of backup {id}-{listing.Lost[0]} are missing, but nothing shows that it was removed; "
-                + "no data was deleted. Check that the target is complete, or remove that backup with 'cairn backup rm'");
-        }
-    }
-
-    private async Task<Marks> MarkAsync(List<string> records, CancellationToken token)
-    {
-        HashSet<string> files = [.. records];
-        string[] names = [.. GetNames(records)];
-        Marks marks = new([.. names], []);
-        foreach (string name in names)
-        {
-            if (files.Contains(name + End))
-            {
-                foreach (SegmentObjects segment in await ReadManifestAsync(name, token))
-                {
-                    foreach ((string owner, int pack) in segment.Packs.Append((segment.Owner, -1)))
-                    {
-                        (CollectionsMarshal.GetValueRefOrAddDefault(marks.Objects, owner, out _) ??= []).Add((segment.Number, pack));
-                    }
-                }
-
-                continue;
-            }
-
-            StartRecord record = await ReadStartAsync(name, token);
-            marks.Owners.UnionWith(record.Resumes);
-            if (record.Parent != "" && !files.Contains(record.Parent + End))
-            {
-                return marks with { Orphan = name };
-            }
-        }
-
-        return marks;
-    }
-
-    private IEnumerable<string> GetNames(IEnumerable<string> records) => records.Where(static f => Path.GetExtension(f) is Start or End)
-        .Select(static f => Path.GetFileNameWithoutExtension(f)).Where(IsName).Distinct();
-
-    private IEnumerable<string> GetRemoved(IEnumerable<string> records) => records.Where(static f => Path.GetExtension(f) == Tombstone)
-        .Select(static f => Path.GetFileNameWithoutExtension(f)).Where(IsName);
-
-    private IEnumerable<string> GetUnremoved(RecordListing listing) =>
-        GetNames(listing.All).Concat(listing.Lost).Order(StringComparer.Ordinal);
-
     private bool IsName(string text) => IsBackupId($"{id}-{text}");
 
-    private Task<StartRecord> ReadStartAsync(string name, CancellationToken token) => ReadAsync(
-        $"{Records}/{name}{Start}", StartRecord.Parser,
-        static r => r is { Size: >= 0, CreatedUnixMs: >= 0 and < 253_402_300_800_000 } && r.Size % SegmentMap.BlockBytes == 0, token);
+    private async Task<StartRecord> ReadStartAsync(ChainState state, string name, CancellationToken token)
+    {
+        // Its writer may not have got as far as the start record.
+        if (state.IsUnfinished(name))
+        {
+            return state.Inventory.Unfinished[name];
+        }
+
+        return await ReadAsync($"{Records}/{name}{Start}", StartRecord.Parser, IsValid, token);
+    }
 
     /// <summary>Names come from the target, which may be less trusted than this process.</summary>
     private string GetDataDirectory(string owner) =>
@@ -461,7 +352,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     {
         try
         {
-            T message = parser.ParseFrom(await ReadAsync(path, typeof(T) == typeof(Manifest) ? MaxManifestBytes : 1 << 20, token));
+            bool canBeLarge = typeof(T) == typeof(Manifest) || typeof(T) == typeof(Inventory);
+            T message = parser.ParseFrom(await ReadAsync(path, canBeLarge ? MaxManifestBytes : 1 << 20, token));
             return isValid(message) ? message : throw CreateDamage(path, "is invalid");
         }
         catch (InvalidProtocolBufferException)
@@ -476,9 +368,6 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     [GeneratedRegex(@"^[0-9]+\.(index|[0-9]+)(\.partial)?\z")]
     private static partial Regex DataPattern();
 
-    /// <param name="Owners">The backups whose own objects are all kept.</param>
-    /// <param name="Objects">The objects that manifests refer to, by owner. An index has the pack number -1.</param>
-    /// <param name="Orphan">A backup whose needs are unknown, because neither it nor its parent has a manifest.</param>
-    private sealed record Marks(
-        HashSet<string> Owners, Dictionary<string, HashSet<(long Segment, int Pack)>> Objects, string? Orphan = null);
+    [GeneratedRegex(@"^(inventory|[0-9a-f-]+\.removed)\.[0-9a-f]{32}\.partial\z")]
+    private static partial Regex TemporaryPattern();
 }

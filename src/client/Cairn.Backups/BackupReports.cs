@@ -25,6 +25,12 @@ public sealed record BackupInfo(string Id, bool IsComplete)
 
     internal StartRecord? Record { get; init; }
 
+    /// <summary>Whether the target has shown its start record.</summary>
+    internal bool IsStarted { get; init; }
+
+    /// <summary>Whether it is known to be running or interrupted. A missing manifest does not prove that.</summary>
+    internal bool IsUnfinished { get; init; }
+
     internal string Name => Id[(BackupChain.IdLength + 1)..];
 }
 
@@ -38,6 +44,12 @@ public sealed record BackupResult(BackupInfo Backup, bool IsFull, bool IsResumed
     /// <summary>For a target that is a cluster: a description of the copy that has been updated. Otherwise an empty string.</summary>
     public string Standby { get; init; } = "";
 }
+
+/// <summary>The volumes that have data which their inventory does not cover, so that their space cannot be freed.</summary>
+/// <param name="Chains">For each volume, the digits with which the IDs of its backups start. It may have no backups left.</param>
+/// <param name="Backups">All backups of those volumes that the target shows.</param>
+/// <param name="Code">Confirms exactly this list.</param>
+public sealed record BackupAdoption(IReadOnlyList<string> Chains, IReadOnlyList<BackupInfo> Backups, string Code);
 
 /// <param name="Problem">Why the backup cannot be restored, or an empty string.</param>
 public sealed record BackupVerification(BackupInfo Backup, string Problem);

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
+using System.Security.Cryptography;
 using System.Text;
 using Cairn.Backups.Format;
 using Cairn.Backups.Stores;
@@ -118,6 +119,41 @@ public sealed class BackupRepository : IDisposable
         }
     }
 
+    /// <summary>Lists the backups that <see cref="AdoptAsync"/> would take for the only ones of their volumes.</summary>
+    public async Task<BackupAdoption> PlanAdoptionAsync(CancellationToken cancellationToken = default)
+    {
+        List<ChainState> states = await FindUncoveredAsync(cancellationToken);
+        return await DescribeAdoptionAsync(states, cancellationToken);
+    }
+
+    /// <summary>Declares that a list of backups is complete, and deletes the data of their volumes that none of them needs.</summary>
+    /// <param name="code">The code of the list, from <see cref="PlanAdoptionAsync"/>.</param>
+    /// <exception cref="BackupException">The target shows a different list now. Nothing was changed.</exception>
+    public async Task<BackupAdoption> AdoptAsync(string code, CancellationToken cancellationToken = default)
+    {
+        List<ChainState> states = await FindUncoveredAsync(cancellationToken);
+        BackupAdoption adoption = await DescribeAdoptionAsync(states, cancellationToken);
+        if (adoption.Code != code)
+        {
+            throw new BackupException(
+                ErrorCode.ConcurrentChange,
+                $"the code '{code}' does not match the backups that the target shows now; run 'cairn backup adopt' without it to see them");
+        }
+
+        foreach (ChainState state in states)
+        {
+            await GetChain(state.Id).AdoptAsync(state, cancellationToken);
+        }
+
+        // This comes last, so that a damaged backup does not keep other volumes from being adopted.
+        foreach (ChainState state in states)
+        {
+            await GetChain(state.Id).CollectAsync(cancellationToken);
+        }
+
+        return adoption;
+    }
+
     public void Dispose() => _store.Dispose();
 
     /// <param name="id">The ID of a volume, a chain or a backup.</param>
@@ -131,6 +167,36 @@ public sealed class BackupRepository : IDisposable
 
     private async Task<IEnumerable<string>> ListChainsAsync(CancellationToken token) =>
         (await _store.ListAsync("backups", token)).Where(static c => c.Length == BackupChain.IdLength && c.All(char.IsAsciiHexDigitLower));
+
+    private async Task<List<ChainState>> FindUncoveredAsync(CancellationToken token)
+    {
+        List<ChainState> states = [];
+        foreach (string chain in await ListChainsAsync(token))
+        {
+            ChainState state = await GetChain(chain).ReadStateAsync(token);
+            if (state.Owners.Except(state.Inventory.Covered).Any())
+            {
+                states.Add(state);
+            }
+        }
+
+        return states;
+    }
+
+    private async Task<BackupAdoption> DescribeAdoptionAsync(List<ChainState> states, CancellationToken token)
+    {
+        const int CodeBytes = 6;
+        List<BackupInfo> backups = [];
+        foreach (ChainState state in states)
+        {
+            backups.AddRange(await GetChain(state.Id).ListAsync(state, token));
+        }
+
+        string[] chains = [.. states.Select(static state => state.Id)];
+        string list = string.Join(' ', chains.Concat(backups.Select(static backup => backup.Id)));
+        byte[] digest = SHA256.HashData(Encoding.ASCII.GetBytes(list));
+        return new BackupAdoption(chains, backups, Convert.ToHexStringLower(digest, 0, CodeBytes));
+    }
 
     private async Task CheckHeaderAsync(string url, bool create, CancellationToken token)
     {

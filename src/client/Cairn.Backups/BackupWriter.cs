@@ -45,9 +45,13 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         await Task.WhenAll(source.RefreshAsync(token), ParentSnapshot?.RefreshAsync(token) ?? Task.CompletedTask);
         await RequireStoredAsync(name, token);
         _storedBytes += await chain.WriteManifestAsync(name, _segments.Values.Where(s => s.Number * SegmentMap.Bytes < source.Size), token);
-        return await chain.ExistsAsync(name, token)
-            ? new(backup with { IsComplete = true }, parent is null, interrupted is not null, _readBytes, _storedBytes)
-            : throw await AbandonAsync(name, token);
+        if (!await chain.ExistsAsync(name, token))
+        {
+            throw await AbandonAsync(name, token);
+        }
+
+        _storedBytes += await chain.FinishAsync(name, token);
+        return new(backup with { IsComplete = true }, parent is null, interrupted is not null, _readBytes, _storedBytes);
     }
 
     /// <summary>Reads the parent's manifest. Whatever exists after the start record has been written is safe from collectors.</summary>

@@ -43,8 +43,9 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         bool HasSnapshot(BackupInfo backup) => backup.Record is { } record
             && snapshots.Any(s => s.Name == record.Snapshot && s.OriginalId == record.SnapshotId && s.Created == backup.Created);
         BackupInfo? newest = backups.LastOrDefault(backup => backup.IsComplete && HasSnapshot(backup));
-        BackupInfo[] unfinished = GetUnfinished(backups);
-        BackupInfo? resumable = unfinished is [.., var last] && !isFull && HasSnapshot(last)
+        BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];
+        BackupInfo? last = unfinished.LastOrDefault(static backup => backup.IsStarted);
+        BackupInfo? resumable = last is not null && !isFull && HasSnapshot(last)
             && (last.Record!.Parent == "" || last.Record.Parent == newest?.Name) ? last : null;
         _hasGarbage = unfinished.Length > 0;
         foreach (BackupInfo abandoned in unfinished.Where(backup => backup != resumable))
@@ -79,9 +80,13 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
     /// <summary>Removes a policy's expired backups, and frees their space. A damaged backup stays as long as it would if intact.</summary>
     public async Task PruneAsync(string policy, BackupSchedule? schedule, CancellationToken token)
     {
-        BackupInfo[] backups = await chain.ListAsync(token);
-        BackupInfo[] managed = [.. backups.Except(GetUnfinished(backups)).Where(backup => backup.Record?.Policy == policy)];
-        BackupInfo[] expired = [.. schedule?.FindExpired(managed, static backup => backup.Record!.CreatedUnixMs) ?? []];
+        BackupInfo[] expired = [];
+        if (schedule is not null)
+        {
+            BackupInfo[] backups = await chain.ListAsync(token);
+            expired = FindExpired(backups, policy, schedule);
+        }
+
         foreach (BackupInfo backup in expired)
         {
             await chain.RemoveAsync(backup.Name, token);
@@ -99,9 +104,16 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
 
     private static string GetPrefix(string target) => $"cairn-backup-{target}-";
 
-    /// <summary>Each backup first removes the attempts before it. So an incomplete backup before a complete one is damaged.</summary>
-    private static BackupInfo[] GetUnfinished(IEnumerable<BackupInfo> backups) =>
-        [.. backups.Where(static b => b.Record is not null).Reverse().TakeWhile(static b => !b.IsComplete).Reverse()];
+    /// <summary>An incomplete backup may never have been finished, so it must not take the place of a complete one.</summary>
+    private static BackupInfo[] FindExpired(BackupInfo[] backups, string policy, BackupSchedule schedule)
+    {
+        static long GetTimeMs(BackupInfo backup) => backup.Record!.CreatedUnixMs;
+
+        BackupInfo[] managed = [.. backups.Where(backup => !backup.IsUnfinished && backup.Record?.Policy == policy)];
+        BackupInfo[] complete = [.. managed.Where(static backup => backup.IsComplete)];
+        IEnumerable<BackupInfo> retained = complete.Except(schedule.FindExpired(complete, GetTimeMs));
+        return [.. schedule.FindExpired(managed, GetTimeMs).Except(retained)];
+    }
 
     private async Task RemoveOtherSnapshotsAsync(BackupInfo? kept, CancellationToken token) => await RemoveSnapshotsAsync(
         pool, (await pool.Snapshots.ListAsync(volume, token)).Where(s => IsSnapshotFor(target, s) && s.Name != kept?.Snapshot), token);

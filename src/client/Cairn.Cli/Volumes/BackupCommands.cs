@@ -143,7 +143,11 @@ internal static class BackupCommands
                 using BackupRepository target = await opening;
                 await target.RemoveAsync(ids, cli.Token);
                 await Show(cli, $"removed {Pluralize(ids.Distinct().Count(), "backup")}");
-            }));
+            }),
+        Define(
+            "adopt", "List the backups that release 0.1 made or whose inventory was lost. Confirm the list to allow freeing their space.",
+            Repository, Text("--confirm CODE", "Declare that the list with this code is complete, and delete the data of other backups."),
+            AdoptAsync));
 
     private static Task<BackupCatalog> OpenAsync(Invocation cli) => cli.Admin.Backups.OpenAsync(create: false, cli.Token);
 
@@ -168,13 +172,45 @@ internal static class BackupCommands
     private static async Task ListAsync(Invocation cli, Task<BackupRepository> opening, string? volume)
     {
         using BackupRepository target = await opening;
-        await cli.Show<IReadOnlyList<BackupInfo>>(
-            await target.ListAsync(volume, cli.Token).ToListAsync(cli.Token),
-            static all => TextTable.Format("ID|VOLUME|CREATED|>SIZE|POLICY|STATE", all, static b =>
-            [
-                b.Id, PrintableText.Sanitize(b.Volume), FormatTime(b.Created), FormatBytes(b.Size), PrintableText.Sanitize(b.Policy),
-                b.Damage != "" ? $"damaged: {b.Damage}" : b.IsComplete ? "complete" : "incomplete",
-            ]));
+        IReadOnlyList<BackupInfo> backups = await target.ListAsync(volume, cli.Token).ToListAsync(cli.Token);
+        await cli.Show(backups, FormatBackups);
+    }
+
+    private static IEnumerable<string> FormatBackups(IReadOnlyList<BackupInfo> backups) =>
+        TextTable.Format("ID|VOLUME|CREATED|>SIZE|POLICY|STATE", backups, static b =>
+        [
+            b.Id, PrintableText.Sanitize(b.Volume), FormatTime(b.Created), FormatBytes(b.Size), PrintableText.Sanitize(b.Policy),
+            b.Damage != "" ? $"damaged: {b.Damage}" : b.IsComplete ? "complete" : "incomplete",
+        ]);
+
+    private static async Task AdoptAsync(Invocation cli, Task<BackupRepository> opening, string? code)
+    {
+        using BackupRepository target = await opening;
+        if (code is null)
+        {
+            await cli.ShowAsync(target.PlanAdoptionAsync(cli.Token), FormatAdoption);
+            return;
+        }
+
+        await cli.ShowAsync(target.AdoptAsync(code, cli.Token), static done => [$"adopted {Pluralize(done.Backups.Count, "backup")}"]);
+    }
+
+    private static IEnumerable<string> FormatAdoption(BackupAdoption adoption)
+    {
+        if (adoption.Chains.Count == 0)
+        {
+            return ["there is nothing to adopt"];
+        }
+
+        IEnumerable<string> emptyChains =
+            adoption.Chains.Where(chain => !adoption.Backups.Any(backup => backup.Id.StartsWith(chain, StringComparison.Ordinal)));
+        return
+        [
+            .. FormatBackups(adoption.Backups),
+            .. emptyChains.Select(static chain => $"no backup's ID starts with {chain}, so all of data/{chain} will be deleted"),
+            "a backup of these volumes that is not listed will lose its data",
+            $"if none is missing, repeat the command with --confirm {adoption.Code}",
+        ];
     }
 
     private static async Task VerifyAsync(Invocation cli, Task<BackupRepository> opening, string[]? ids)

@@ -1,0 +1,61 @@
+namespace Cairn.Backups;
+
+/// <summary>What a target has shown of one volume's backups, and what follows from that. It may have hidden any file.</summary>
+/// <remarks>
+/// A backup enters the inventory before it uses any data, and leaves it only with a tombstone. So the inventory that a backup has entered
+/// names every backup that can need its data: it <i>covers</i> that data. A writer that cannot read the inventory starts a new one, which
+/// covers nothing older. Hiding a file can therefore keep space from being freed, but cannot make data look unused.
+/// </remarks>
+/// <param name="Listed">The files that were listed in the directory of the records.</param>
+/// <param name="Owners">The backups that have a data directory.</param>
+/// <param name="Inventory">It is empty if the file is missing or corrupt.</param>
+internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Owners, Inventory Inventory)
+{
+    public const string Start = ".start";
+    public const string Manifest = ".manifest";
+    public const string Tombstone = ".removed";
+
+    /// <summary>The files that could be read although they were not listed. They are new, or the listing is incomplete.</summary>
+    public HashSet<string> Unlisted { get; init; } = [];
+
+    /// <summary>The backups that this process has removed while the target had no room for their tombstones.</summary>
+    public string[] PendingTombstones { get; init; } = [];
+
+    /// <summary>The backups that have a record, or are in the inventory and have no tombstone, oldest first.</summary>
+    public string[] GetBackups()
+    {
+        IEnumerable<string> unremoved = Inventory.Backups.Except(GetNames(Tombstone)).Except(PendingTombstones);
+        return [.. unremoved.Union(GetNames(Start)).Union(GetNames(Manifest)).Order(StringComparer.Ordinal)];
+    }
+
+    public bool Has(string file) => Listed.Contains(file) || Unlisted.Contains(file);
+
+    /// <summary>Whether the inventory says that a backup is running or was interrupted, and no manifest contradicts it.</summary>
+    /// <remarks>Each backup first removes the attempts before it, so a later manifest shows that the inventory is outdated.</remarks>
+    public bool IsUnfinished(string name) =>
+        Inventory.Unfinished.ContainsKey(name) && GetNames(Manifest).All(other => string.CompareOrdinal(other, name) < 0);
+
+    public bool HasSameRecords(ChainState other) =>
+        Listed.SetEquals(other.Listed) && Unlisted.SetEquals(other.Unlisted) && Inventory.Equals(other.Inventory);
+
+    /// <summary>Returns an inventory of the present backups. It covers no more data than the stored one.</summary>
+    public Inventory GetNextInventory()
+    {
+        string[] backups = GetBackups();
+        Inventory next = new();
+        next.Backups.AddRange(backups);
+        next.Covered.AddRange(Inventory.Covered.Intersect(backups.Concat(Owners)));
+        foreach (string name in backups.Where(IsUnfinished))
+        {
+            next.Unfinished[name] = Inventory.Unfinished[name];
+        }
+
+        return next;
+    }
+
+    /// <summary>The backups that have a file with this suffix.</summary>
+    public IEnumerable<string> GetNames(string suffix) => Listed.Concat(Unlisted)
+        .Where(file => file.EndsWith(suffix, StringComparison.Ordinal))
+        .Select(file => file[..^suffix.Length])
+        .Where(name => BackupChain.IsBackupId($"{Id}-{name}"));
+}

@@ -1,0 +1,103 @@
+using Cairn.Backups.Format;
+
+namespace Cairn.Backups;
+
+/// <summary>Decides what may be deleted from a chain, without I/O.</summary>
+/// <remarks>
+/// Nothing is deleted because something is absent. An object is garbage only if the inventory covers it, and each backup has either a
+/// tombstone or a record which shows that it does not need the object.
+/// </remarks>
+/// <param name="Garbage">The objects that no backup needs.</param>
+/// <param name="Tombstones">The backups whose tombstones are no longer needed.</param>
+/// <param name="Missing">The path of an object that a backup needs, but that the target did not show, or null.</param>
+internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, string? Missing)
+{
+    /// <param name="stored">The objects in the data directories.</param>
+    /// <exception cref="BackupException">Nothing may be deleted until the user has intervened.</exception>
+    public static CollectionPlan Create(ChainState state, ChainReferences references, IReadOnlyCollection<DataFile> stored)
+    {
+        if (state.Unlisted.Count > 0)
+        {
+            throw CreateRefusal(
+                ErrorCode.IoError,
+                $"the target's listing omits backups/{state.Id}/{state.Unlisted.First()}, which exists",
+                "Check the target, and try again");
+        }
+
+        string[] backups = state.GetBackups();
+        HashSet<string> keptOwners = [.. backups];
+        foreach (string name in backups.Except(references.Manifests))
+        {
+            if (!references.Starts.TryGetValue(name, out StartRecord? start))
+            {
+                throw CreateRefusal(
+                    ErrorCode.DataCorrupt,
+                    $"the records of backup {state.Id}-{name} are missing or corrupt, and nothing shows that it was removed",
+                    "Check that the target is complete, or remove that backup with 'cairn backup rm'");
+            }
+
+            // A backup without a manifest may need anything that its parent needs.
+            if (start.Parent != "" && !references.Manifests.Contains(start.Parent))
+            {
+                string? manifest = state.IsUnfinished(name) ? null : $"backups/{state.Id}/{name}{ChainState.Manifest}";
+                return new CollectionPlan([], [], manifest);
+            }
+
+            keptOwners.UnionWith(start.Resumes);
+        }
+
+        DataFile[] garbage = [.. stored.Where(file => !keptOwners.Contains(file.Owner) && !references.Needed.Contains(file))];
+        string? uncovered = garbage.Select(static file => file.Owner).Except(state.Inventory.Covered).FirstOrDefault();
+        if (uncovered is not null)
+        {
+            throw CreateRefusal(
+                ErrorCode.NotFound,
+                $"backups/{state.Id}/inventory does not show which backups need data/{state.Id}/{uncovered}",
+                "Release 0.1 wrote that data, or the inventory was lost. Check that the target is complete, and run 'cairn backup adopt'");
+        }
+
+        string? missing = references.Needed.Except(stored).Select(file => $"data/{state.Id}/{file.Owner}/{file.Name}").FirstOrDefault();
+        return new CollectionPlan(garbage, FindObsoleteTombstones(state), missing);
+    }
+
+    private static string[] FindObsoleteTombstones(ChainState state)
+    {
+        // An inventory that could not be read may still name any of them.
+        if (state.Inventory.Backups.Count == 0)
+        {
+            return [];
+        }
+
+        return [.. state.GetNames(ChainState.Tombstone).Except(state.Inventory.Backups).Except(state.GetBackups())];
+    }
+
+    private static BackupException CreateRefusal(ErrorCode code, string problem, string advice) =>
+        new(code, $"cannot free space: {problem}; no data was deleted. {advice}");
+}
+
+/// <summary>An index or a pack, in the data directory of the backup that wrote it.</summary>
+internal sealed record DataFile(string Owner, string Name);
+
+/// <summary>What the readable records of a chain refer to.</summary>
+internal sealed class ChainReferences
+{
+    /// <summary>The backups whose manifests have been read.</summary>
+    public HashSet<string> Manifests { get; } = [];
+
+    /// <summary>The objects in those manifests.</summary>
+    public HashSet<DataFile> Needed { get; } = [];
+
+    /// <summary>The start records of the backups that have no manifest.</summary>
+    public Dictionary<string, StartRecord> Starts { get; } = [];
+
+    public void AddManifest(string name, IEnumerable<SegmentObjects> segments)
+    {
+        foreach (SegmentObjects segment in segments)
+        {
+            Needed.Add(new DataFile(segment.Owner, $"{segment.Number}.index"));
+            Needed.UnionWith(segment.Packs.Select(pack => new DataFile(pack.Owner, $"{segment.Number}.{pack.Number}")));
+        }
+
+        Manifests.Add(name);
+    }
+}

@@ -1,0 +1,206 @@
+using System.IO.Hashing;
+using System.Text;
+
+namespace Cairn.Backups.Tests;
+
+/// <summary>Creates, removes and prunes backups at random, while the target hides arbitrary files from listings, reads or both.</summary>
+public sealed class HiddenFileTests
+{
+    [Fact]
+    public async Task Every_backup_that_was_completed_and_not_removed_is_restored_when_the_files_reappear()
+    {
+        for (int seed = 0; seed < 200; seed++)
+        {
+            using History history = new(seed);
+            Exception? failure = await Record.ExceptionAsync(history.RunAsync);
+            Assert.True(failure is null, $"seed {seed}: {failure}");
+        }
+    }
+
+    /// <summary>The backups of a volume whose first two blocks are each filled with the number of the step that last wrote them.</summary>
+    private sealed class History : IDisposable
+    {
+        private const string ChainId = "0123456789abcdef";
+        private const string Policy = "policy";
+        private const int Retained = 2;
+        private const int Blocks = 2;
+        private const int Steps = 12;
+
+        private readonly UnreliableStore _store = new();
+        private readonly BackupRepository _repository;
+        private readonly Random _random;
+
+        /// <summary>For each backup, the step that wrote each block.</summary>
+        private readonly Dictionary<string, int[]> _contents = [];
+
+        /// <summary>The backups that must be restorable, oldest first.</summary>
+        private readonly List<BackupInfo> _kept = [];
+
+        public History(int seed)
+        {
+            _random = new Random(seed);
+            _repository = new BackupRepository(_store, new BackupObjectCodec(null));
+        }
+
+        private BackupChain Chain => _repository.GetChain(ChainId);
+
+        public void Dispose() => _repository.Dispose();
+
+        public async Task RunAsync()
+        {
+            int stepsOfRelease01 = _random.Next(2) * 3;
+            for (int step = 1; step <= stepsOfRelease01; step++)
+            {
+                await CreateAsync(step);
+                _store.Objects.TryRemove($"backups/{ChainId}/inventory", out _);
+            }
+
+            for (int step = stepsOfRelease01 + 1; step <= Steps; step++)
+            {
+                Hide(percent: _random.GetItems([0, 0, 10, 50, 75, 100], 1)[0]);
+                Exception? failure = await Record.ExceptionAsync(() => RunStepAsync(step));
+                Assert.True(failure is null or BackupException, $"{failure}");
+            }
+
+            Hide(percent: 0);
+            foreach (BackupInfo backup in _kept)
+            {
+                await AssertRestoredAsync(backup.Id);
+            }
+
+            // No history keeps the space from being freed in the end.
+            string[] ids = await _repository.ListAsync().Select(static backup => backup.Id).ToArrayAsync();
+            await AdoptAsync();
+            await _repository.RemoveAsync(ids);
+            Assert.All(_store.Objects.Keys, static path => Assert.Matches("(inventory|removed)$", path));
+        }
+
+        private static string GetName(int step) => $"{step:d8}-abcdef01";
+
+        private static byte[] GetBlock(int step) => [.. Enumerable.Repeat((byte)step, SegmentMap.BlockBytes)];
+
+        private Task RunStepAsync(int step) => _random.Next(12) switch
+        {
+            < 6 => CreateAsync(step),
+            < 9 => RemoveAsync(),
+            < 11 => PruneAsync(),
+            _ => AdoptAsync(),
+        };
+
+        private void Hide(int percent)
+        {
+            int salt = _random.Next();
+            bool hidesWholeBackups = _random.Next(2) == 0;
+            bool IsHidden(string path)
+            {
+                string key = hidesWholeBackups ? path.Split('/', '.')[2] : path;
+                return XxHash32.HashToUInt32(Encoding.ASCII.GetBytes(key), salt) % 100 < percent;
+            }
+
+            bool affectsListings = _random.Next(4) > 0;
+            bool affectsReads = _random.Next(4) > 0;
+            _store.IsUnlisted = path => affectsListings && IsHidden(path);
+            _store.IsUnreadable = path => affectsReads && IsHidden(path);
+        }
+
+        /// <summary>Takes the steps of a backup without a cluster, and is sometimes interrupted before the manifest.</summary>
+        private async Task CreateAsync(int step)
+        {
+            BackupInfo[] backups = await Chain.ListAsync(default);
+            foreach (BackupInfo abandoned in backups.Where(static backup => backup.IsUnfinished))
+            {
+                await Chain.RemoveAsync(abandoned.Name, default);
+            }
+
+            string parent = backups.LastOrDefault(static backup => backup.IsComplete)?.Name ?? "";
+            StartRecord start = new()
+            {
+                Size = Blocks * SegmentMap.BlockBytes,
+                Parent = parent,
+                Policy = _random.Next(3) == 0 ? "" : Policy,
+                CreatedUnixMs = step * TimeSpan.MillisecondsPerDay,
+            };
+            (BackupInfo created, _) = await Chain.StartAsync(GetName(step), start, default);
+            IEnumerable<SegmentObjects> segments = await WriteDataAsync(step, parent);
+            if (_random.Next(6) == 0)
+            {
+                return;
+            }
+
+            await Chain.WriteManifestAsync(created.Name, segments, default);
+            await Chain.FinishAsync(created.Name, default);
+            _kept.Add(created);
+        }
+
+        private async Task<IEnumerable<SegmentObjects>> WriteDataAsync(int step, string parent)
+        {
+            string name = GetName(step);
+            int[] content = new int[Blocks];
+            _contents[name] = content;
+            SegmentIndex index = new();
+            for (int block = 0; block < Blocks; block++)
+            {
+                bool isChanged = parent == "" || _random.Next(3) == 0;
+                content[block] = isChanged ? step : _contents[parent][block];
+                index.Packs.Add(new SegmentIndex.Types.Pack { Owner = GetName(content[block]), Number = block, Blocks = 1 });
+                index.Extents.Add(new SegmentIndex.Types.Extent { Block = block, Count = 1, Pack = block });
+                if (isChanged)
+                {
+                    Func<CancellationToken, Task<int>> upload = Chain.EncodePack(name, segment: 0, block, GetBlock(step));
+                    await upload(default);
+                }
+            }
+
+            if (!content.Contains(step))
+            {
+                return await Chain.ReadManifestAsync(parent, default);
+            }
+
+            await Chain.WriteIndexAsync(name, segment: 0, index, default);
+            return [SegmentObjects.From(0, name, index)];
+        }
+
+        private async Task RemoveAsync()
+        {
+            if (_kept.Count == 0)
+            {
+                return;
+            }
+
+            BackupInfo victim = _kept[_random.Next(_kept.Count)];
+            await _repository.GetAsync(victim.Id);
+            _kept.Remove(victim);
+            await _repository.RemoveAsync([victim.Id]);
+        }
+
+        private Task PruneAsync()
+        {
+            BackupInfo[] expired = [.. _kept.Where(static backup => backup.Policy == Policy).SkipLast(Retained)];
+            _kept.RemoveAll(expired.Contains);
+
+            // Pruning does not use the cluster.
+            VolumeBackup backup = new(Chain, pool: null!, volume: null!, "target", pace: null!);
+            return backup.PruneAsync(Policy, new BackupSchedule([$"daily={Retained}"]), default);
+        }
+
+        /// <summary>The user confirms only a list that has every backup.</summary>
+        private async Task AdoptAsync()
+        {
+            BackupAdoption shown = await _repository.PlanAdoptionAsync();
+            IEnumerable<string> starts = _store.Objects.Keys.Where(static path => Path.GetExtension(path) == ChainState.Start);
+            if (starts.All(path => shown.Backups.Any(backup => backup.Name == Path.GetFileNameWithoutExtension(path))))
+            {
+                await _repository.AdoptAsync(shown.Code);
+            }
+        }
+
+        private async Task AssertRestoredAsync(string id)
+        {
+            BackupInfo backup = await _repository.GetAsync(id);
+            byte[] expected = _contents[backup.Name].SelectMany(GetBlock).ToArray();
+            (long offset, ReadOnlyMemory<byte> data) = await _repository.ReadAsync(backup).SingleAsync();
+            Assert.Equal(0, offset);
+            Assert.True(data.Span.SequenceEqual(expected), $"{id} has the wrong content");
+        }
+    }
+}
