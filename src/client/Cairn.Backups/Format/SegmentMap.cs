@@ -78,11 +78,7 @@ internal sealed class SegmentMap
             changed += count;
         }
 
-        List<(int Size, int[] Live)> packs =
-        [
-            .. Enumerable.Range(0, Blocks).Where(block => _places[block] != Zero).GroupBy(block => _places[block] / PackBlocks)
-                .Select(pack => (_packs[pack.Key].Blocks, pack.ToArray())).OrderByDescending(static pack => pack.Item2.Length),
-        ];
+        List<(int Size, int[] Live)> packs = ListLivePacks();
 
         // With this budget, random overwrites settle at about 1.6 times the live data.
         int budget = changed * 2 / 3;
@@ -122,23 +118,62 @@ internal sealed class SegmentMap
     {
         SegmentIndex index = new();
         Dictionary<int, int> positions = [];
-        foreach ((int block, int place) in _places.Index().Where(static entry => entry.Item != Zero))
+        for (int block = FindStored(0); block < Blocks;)
         {
-            if (block > 0 && place % PackBlocks > 0 && _places[block - 1] == place - 1)
-            {
-                index.Extents[^1].Count++;
-                continue;
-            }
-
+            int place = _places[block];
+            int count = CountRun(block);
             if (positions.TryAdd(place / PackBlocks, positions.Count))
             {
                 index.Packs.Add(_packs[place / PackBlocks]);
             }
 
             (int pack, int packBlock) = Math.DivRem(place, PackBlocks);
-            index.Extents.Add(new Extent { Block = block, Count = 1, Pack = positions[pack], PackBlock = packBlock });
+            index.Extents.Add(new Extent { Block = block, Count = count, Pack = positions[pack], PackBlock = packBlock });
+            block = FindStored(block + count);
         }
 
         return index;
+    }
+
+    /// <summary>Lists the packs that are in use, with the blocks that they store. Those with the most blocks come first.</summary>
+    private List<(int Size, int[] Live)> ListLivePacks()
+    {
+        OrderedDictionary<int, List<int>> live = [];
+        for (int block = FindStored(0); block < Blocks;)
+        {
+            int pack = _places[block] / PackBlocks;
+            if (!live.TryGetValue(pack, out List<int>? blocks))
+            {
+                blocks = [];
+                live.Add(pack, blocks);
+            }
+
+            int count = CountRun(block);
+            blocks.AddRange(Enumerable.Range(block, count));
+            block = FindStored(block + count);
+        }
+
+        return [.. live.OrderByDescending(static pack => pack.Value.Count).Select(pack => (_packs[pack.Key].Blocks, pack.Value.ToArray()))];
+    }
+
+    /// <summary>Returns the first block from this one on that is not zero, or the end of the segment.</summary>
+    private int FindStored(int block)
+    {
+        int distance = _places.AsSpan(block).IndexOfAnyExcept(Zero);
+        return distance < 0 ? Blocks : block + distance;
+    }
+
+    /// <summary>Counts the blocks from this one on that follow each other in one pack.</summary>
+    private int CountRun(int block)
+    {
+        int place = _places[block];
+        int limit = Math.Min(Blocks - block, PackBlocks - (place % PackBlocks));
+        int count = 1;
+        while (count < limit && _places[block + count] == place + count)
+        {
+            count++;
+        }
+
+        return count;
     }
 }
