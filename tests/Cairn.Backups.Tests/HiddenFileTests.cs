@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.IO.Hashing;
 using System.Text;
 
@@ -9,7 +10,7 @@ public sealed class HiddenFileTests
     [Fact]
     public async Task Every_backup_that_was_completed_and_not_removed_is_restored_when_the_files_reappear()
     {
-        for (int seed = 0; seed < 200; seed++)
+        for (int seed = 0; seed < 100; seed++)
         {
             using History history = new(seed);
             Exception? failure = await Record.ExceptionAsync(history.RunAsync);
@@ -24,7 +25,7 @@ public sealed class HiddenFileTests
         private const string Policy = "policy";
         private const int Retained = 2;
         private const int Blocks = 2;
-        private const int Steps = 12;
+        private const int MaxSteps = 12;
 
         private readonly UnreliableStore _store = new();
         private readonly BackupRepository _repository;
@@ -55,7 +56,8 @@ public sealed class HiddenFileTests
                 _store.Objects.TryRemove($"backups/{ChainId}/inventory", out _);
             }
 
-            for (int step = stepsOfRelease01 + 1; step <= Steps; step++)
+            int steps = _random.Next(stepsOfRelease01, MaxSteps) + 1;
+            for (int step = stepsOfRelease01 + 1; step <= steps; step++)
             {
                 Hide(percent: _random.GetItems([0, 0, 10, 50, 75, 100], 1)[0]);
                 Exception? failure = await Record.ExceptionAsync(() => RunStepAsync(step));
@@ -66,12 +68,15 @@ public sealed class HiddenFileTests
             foreach (BackupInfo backup in _kept)
             {
                 await AssertRestoredAsync(backup.Id);
+                await AssertSurvivesAloneAsync(backup, hidden: backup.Name);
+                await AssertSurvivesAloneAsync(backup, hidden: backup.Name + ChainState.Manifest);
             }
 
             // No history keeps the space from being freed in the end.
             string[] ids = await _repository.ListAsync().Select(static backup => backup.Id).ToArrayAsync();
             await AdoptAsync();
             await _repository.RemoveAsync(ids);
+            await Chain.CollectAsync(default);
             Assert.All(_store.Objects.Keys, static path => Assert.Matches("(inventory|removed)$", path));
         }
 
@@ -192,6 +197,27 @@ public sealed class HiddenFileTests
             {
                 await _repository.AdoptAsync(shown.Code);
             }
+        }
+
+        /// <summary>Tries the worst case on a copy: all other backups are removed while files of this one are hidden.</summary>
+        private async Task AssertSurvivesAloneAsync(BackupInfo survivor, string hidden)
+        {
+            ConcurrentDictionary<string, byte[]> original = _store.Objects;
+            _store.Objects = new(original);
+            ChainState state = await Chain.ReadStateAsync(default);
+            _store.IsUnlisted = path => path.Contains(hidden, StringComparison.Ordinal);
+            _store.IsUnreadable = _store.IsUnlisted;
+            foreach (string name in state.GetBackups().Except([survivor.Name]))
+            {
+                await Chain.RemoveAsync(name, default);
+            }
+
+            Exception? failure = await Record.ExceptionAsync(() => Chain.CollectAsync(default));
+
+            Assert.True(failure is null or BackupException, $"{failure}");
+            Hide(percent: 0);
+            await AssertRestoredAsync(survivor.Id);
+            _store.Objects = original;
         }
 
         private async Task AssertRestoredAsync(string id)

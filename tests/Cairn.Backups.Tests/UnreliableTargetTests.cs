@@ -2,7 +2,7 @@ using Cairn.Backups.Stores;
 
 namespace Cairn.Backups.Tests;
 
-/// <summary>Removes backups while the target does not show everything that it has.</summary>
+/// <summary>Removes backups while the target does not show everything that it has, or while something else intervenes.</summary>
 public sealed class UnreliableTargetTests : IDisposable
 {
     private const string ChainId = "0123456789abcdef";
@@ -58,6 +58,58 @@ public sealed class UnreliableTargetTests : IDisposable
                 _store.IsEmptyAt = static _ => false;
                 await AssertRestorableAsync(2, 3);
             }
+        }
+    }
+
+    [Fact]
+    public async Task A_removal_that_is_killed_at_any_request_is_finished_by_repeating_it()
+    {
+        for (int request = 0; ; request++)
+        {
+            await CreateBackupsWithSharedAndUnsharedDataAsync();
+            Exception? kill = await Record.ExceptionAsync(() => RemoveAsync(MemoryBackupStore.KillAt(request), 1, 2));
+            await CreateAsync(4, owner: 2);
+            await Record.ExceptionAsync(() => RemoveAsync(1));
+            await Record.ExceptionAsync(() => RemoveAsync(2));
+
+            await AssertRestorableAsync(3, 4);
+            Assert.Equal(2, await _repository.ListAsync().CountAsync());
+            Assert.Equal(2, ListData().Length);
+            if (kill is null)
+            {
+                break;
+            }
+
+            Assert.Equal("killed", kill.Message);
+        }
+    }
+
+    [Fact]
+    public async Task A_backup_at_any_step_of_a_collection_loses_nothing()
+    {
+        for (int request = 0; ; request++)
+        {
+            bool hasIntervened = false;
+            async Task InterveneAsync(int now)
+            {
+                if (now == request)
+                {
+                    hasIntervened = true;
+                    await CreateAsync(4, owner: 2);
+                    await CreateAsync(5, owner: 5);
+                    await RemoveAsync(3);
+                }
+            }
+
+            await CreateBackupsWithSharedAndUnsharedDataAsync();
+            await RemoveAsync(InterveneAsync, 1, 2);
+            if (!hasIntervened)
+            {
+                break;
+            }
+
+            await AssertRestorableAsync(4, 5);
+            Assert.Equal(2, await _repository.ListAsync().CountAsync());
         }
     }
 
@@ -132,6 +184,21 @@ public sealed class UnreliableTargetTests : IDisposable
         ErrorAssert.Is(ErrorCode.ConcurrentChange, await Assert.ThrowsAsync<BackupException>(() => _repository.AdoptAsync(shown.Code)));
 
         Assert.DoesNotContain(Inventory, _store.Objects.Keys);
+    }
+
+    [Fact]
+    public async Task A_backup_with_a_hidden_manifest_does_not_expire_in_favor_of_one_that_was_never_finished()
+    {
+        await CreateAsync(1, owner: 1);
+        await Chain.StartAsync(GetName(2), new StartRecord { CreatedUnixMs = TimeSpan.MillisecondsPerDay }, default);
+        _store.IsUnlisted = static path => path == Inventory || Path.GetExtension(path) == ".manifest";
+        _store.IsUnreadable = _store.IsUnlisted;
+        VolumeBackup backup = new(Chain, pool: null!, volume: null!, "target", pace: null!);
+
+        await backup.PruneAsync(policy: "", new BackupSchedule(["daily=1"]), default);
+
+        _store.IsUnreadable = static _ => false;
+        await AssertRestorableAsync(1);
     }
 
     [Fact]
@@ -276,6 +343,21 @@ public sealed class UnreliableTargetTests : IDisposable
     private static string[] GetIds(int[] numbers) => [.. numbers.Select(static number => $"{ChainId}-{GetName(number)}")];
 
     private Task RemoveAsync(params int[] numbers) => _repository.RemoveAsync(GetIds(numbers));
+
+    private async Task RemoveAsync(Func<int, Task> beforeRequest, params int[] numbers)
+    {
+        MemoryBackupStore store = new(_store.Objects) { BeforeRequest = beforeRequest };
+        using BackupRepository repository = new(store, new BackupObjectCodec(null));
+        await repository.RemoveAsync(GetIds(numbers));
+    }
+
+    private async Task CreateBackupsWithSharedAndUnsharedDataAsync()
+    {
+        _store.Objects.Clear();
+        await CreateAsync(1, owner: 1);
+        await CreateAsync(2, owner: 2);
+        await CreateAsync(3, owner: 2);
+    }
 
     private string[] ListData() => [.. _store.Objects.Keys.Where(static path => path.StartsWith("data/", StringComparison.Ordinal))];
 

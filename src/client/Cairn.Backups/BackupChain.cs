@@ -135,13 +135,14 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         Inventory inventory = await ReadInventoryAsync(token);
         ChainState state = new(id, [.. listed], [.. directories.Where(IsName)], inventory) { PendingTombstones = [.. _pendingTombstones] };
 
-        IEnumerable<string> expected = state.GetBackups().Union(state.Owners.Except(inventory.Covered));
+        string[] backups = state.GetBackups();
+        IEnumerable<string> expected = backups.Union(state.Owners.Except(inventory.Covered));
         IEnumerable<string> records = expected.SelectMany(static name => new[] { name + Start, name + End });
-        state.Unlisted.UnionWith(await FindExistingAsync(records.Except(listed), token));
+        state.Unlisted.UnionWith(await FindExistingAsync([.. records.Except(listed)], token));
 
         // A removal writes the tombstone before it deletes the start record, so they are read in the opposite order.
-        IEnumerable<string> tombstones = state.GetBackups().Where(name => !state.Has(name + Start)).Select(static name => name + Tombstone);
-        state.Unlisted.UnionWith(await FindExistingAsync(tombstones.Except(listed), token));
+        IEnumerable<string> tombstones = backups.Where(name => !state.Has(name + Start)).Select(static name => name + Tombstone);
+        state.Unlisted.UnionWith(await FindExistingAsync([.. tombstones.Except(listed)], token));
         return state;
     }
 
@@ -300,8 +301,13 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
     }
 
-    private async Task<List<string>> FindExistingAsync(IEnumerable<string> files, CancellationToken token)
+    private async Task<List<string>> FindExistingAsync(string[] files, CancellationToken token)
     {
+        if (files.Length == 0)
+        {
+            return [];
+        }
+
         ConcurrentQueue<string> found = [];
         await Parallel.ForEachAsync(files, InParallel(token), async (file, limit) =>
         {

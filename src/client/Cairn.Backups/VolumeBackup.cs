@@ -45,8 +45,8 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         BackupInfo? newest = backups.LastOrDefault(backup => backup.IsComplete && HasSnapshot(backup));
         BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];
         BackupInfo? last = unfinished.LastOrDefault(static backup => backup.IsStarted);
-        BackupInfo? resumable = last is not null && !isFull && HasSnapshot(last)
-            && (last.Record!.Parent == "" || last.Record.Parent == newest?.Name) ? last : null;
+        bool HasBase(BackupInfo backup) => backup.Record!.Parent == "" || backup.Record.Parent == newest?.Name;
+        BackupInfo? resumable = last is not null && !isFull && HasSnapshot(last) && HasBase(last) ? last : null;
         _hasGarbage = unfinished.Length > 0;
         foreach (BackupInfo abandoned in unfinished.Where(backup => backup != resumable))
         {
@@ -104,15 +104,24 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
 
     private static string GetPrefix(string target) => $"cairn-backup-{target}-";
 
-    /// <summary>An incomplete backup may never have been finished, so it must not take the place of a complete one.</summary>
+    /// <summary>An incomplete backup may never have been finished, so it must not take the place of any other.</summary>
     private static BackupInfo[] FindExpired(BackupInfo[] backups, string policy, BackupSchedule schedule)
     {
         static long GetTimeMs(BackupInfo backup) => backup.Record!.CreatedUnixMs;
 
         BackupInfo[] managed = [.. backups.Where(backup => !backup.IsUnfinished && backup.Record?.Policy == policy)];
         BackupInfo[] complete = [.. managed.Where(static backup => backup.IsComplete)];
-        IEnumerable<BackupInfo> retained = complete.Except(schedule.FindExpired(complete, GetTimeMs));
-        return [.. schedule.FindExpired(managed, GetTimeMs).Except(retained)];
+        List<BackupInfo> expired = [.. schedule.FindExpired(complete, GetTimeMs)];
+        foreach (BackupInfo incomplete in managed.Except(complete))
+        {
+            BackupInfo[] rivals = [.. managed.Where(backup => backup.IsComplete || backup == incomplete)];
+            if (schedule.FindExpired(rivals, GetTimeMs).Contains(incomplete))
+            {
+                expired.Add(incomplete);
+            }
+        }
+
+        return [.. expired];
     }
 
     private async Task RemoveOtherSnapshotsAsync(BackupInfo? kept, CancellationToken token) => await RemoveSnapshotsAsync(
