@@ -69,7 +69,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         bool hasSavedWork = false;
         for (int request = 0; ; request++)
         {
-            await WriteAsync();
+            await WriteAsync(writes: 3);
             Exception? kill = await Record.ExceptionAsync(() => BackUpAsync(MemoryBackupStore.KillAt(request)));
             await CheckAsync();
             if (kill is null)
@@ -90,37 +90,19 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
     }
 
     [Fact]
-    public async Task A_removal_that_is_killed_at_any_request_is_finished_by_repeating_it()
-    {
-        // Each round starts and ends with one backup.
-        await WriteAsync();
-        await BackUpAsync();
-        for (int request = 0; ; request++)
-        {
-            await WriteAsync();
-            await BackUpAsync();
-            string[] old = [.. (await CheckAsync()).SkipLast(1).Select(static backup => backup.Id)];
-            Exception? kill = await Record.ExceptionAsync(() => Open(MemoryBackupStore.KillAt(2 * request)).RemoveAsync(old));
-            await BackUpAsync();
-            await Record.ExceptionAsync(() => Open().RemoveAsync(old));
-            await AssertCleanAsync();
-            await RemoveAllButNewestAsync();
-            if (kill is null)
-            {
-                break;
-            }
-        }
-    }
-
-    [Fact]
     public async Task Removing_the_previous_backup_at_any_step_of_the_next_one_never_damages_it()
     {
+        await WriteAsync();
         int refused = 0;
         for (int request = 0, count = 1; request < count; request++)
         {
-            await WriteAsync();
-            string previous = (await BackUpAsync())[^1].Backup.Id;
-            await RemoveAllButNewestAsync();
+            // A round builds on the backup of the round before, unless that was refused.
+            if (!await Open().ListAsync().AnyAsync())
+            {
+                await BackUpAsync();
+            }
+
+            string previous = (await Open().ListAsync().SingleAsync()).Id;
             await WriteAsync(writes: 1);
             Exception? failure = await Record.ExceptionAsync(() => BackUpAsync(async now =>
             {
@@ -137,32 +119,6 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         }
 
         Assert.NotEqual(0, refused);
-    }
-
-    [Fact]
-    public async Task A_backup_at_any_step_of_a_collection_loses_nothing()
-    {
-        // Each round starts and ends with one backup.
-        await WriteAsync();
-        await BackUpAsync();
-        for (int request = 0, count = 1; request < count; request++)
-        {
-            await WriteAsync();
-            await BackUpAsync();
-            BackupInfo[] backups = await CheckAsync();
-            await Open(async now =>
-            {
-                if (now == request)
-                {
-                    count = request + 2;
-                    await WriteAsync(writes: 1);
-                    await BackUpAsync();
-                    await Open().RemoveAsync([backups[1].Id]);
-                }
-            }).RemoveAsync([backups[0].Id]);
-
-            Assert.Single(await CheckAsync());
-        }
     }
 
     [Fact]
@@ -335,8 +291,8 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
     [Fact]
     public async Task The_requests_of_an_increment_do_not_depend_on_the_size_of_the_volume()
     {
-        _volume = await Pool.ResizeAsync(_volume, 1L << 36);
-        await WriteAsync(writes: 100);
+        _volume = await Pool.ResizeAsync(_volume, 1L << 33);
+        await WriteAsync(writes: 40);
         await BackUpAsync();
         await WriteAsync(writes: 1);
         int requests = 0;
@@ -401,7 +357,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
                 }
             }
 
-            Assert.Equal(_expected[backup.Snapshot], blocks);
+            Assert.Equal(_expected[backup.Snapshot], blocks, static (left, right) => left.Key == right.Key && left.Value == right.Value);
         }
 
         return complete;

@@ -2,13 +2,13 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using Cairn.BackupService;
+using Cairn.Client;
 
 namespace Cairn.Backups.Tests;
 
 /// <summary>Tests the commands and the service, with directories and clusters as targets.</summary>
 public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<BackupFixture>, IAsyncLifetime
 {
-    private readonly byte[] _image = [.. RandomNumberGenerator.GetBytes(5 << 20), .. new byte[3 << 20], 1, .. new byte[(1 << 20) - 1]];
     private readonly string _name = $"n{Guid.NewGuid():N}"[..12];
 
     private InProcessCluster Cluster => fixture.Cluster;
@@ -20,7 +20,8 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
     public async ValueTask InitializeAsync()
     {
         Directory.CreateDirectory($"{Work}/target");
-        await fixture.Pool.Transfer.ImportAsync(_name, new MemoryStream(_image), new() { SkipFormatCheck = true });
+        await fixture.Pool.CreateAsync(_name, 9 << 20, 256 << 10);
+        await WriteAsync(RandomNumberGenerator.GetBytes(128 << 10));
     }
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
@@ -28,6 +29,11 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
     [Fact]
     public async Task A_damaged_backup_fails_verification_and_leaves_neither_a_volume_nor_a_file_and_a_full_backup_replaces_it()
     {
+        // The data needs two packs, and has a hole.
+        byte[] image = new byte[9 << 20];
+        RandomNumberGenerator.Fill(image.AsSpan(0, 5 << 20));
+        image[8 << 20] = 1;
+        await WriteAsync(image);
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
         string id = await CreateAsync();
         File.Delete(Directory.GetFiles(Work, "0.1", SearchOption.AllDirectories).Single());
@@ -48,7 +54,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
         await Cluster.CairnAsync("backup", "restore", _name, full, "--volume", $"{Volume}-2");
         await Cluster.CairnAsync("volume", "cp", $"{Volume}-2", $"{Volume}-3");
         await Cluster.CairnAsync("volume", "export", $"{Volume}-3", $"{Work}/image");
-        Assert.Equal(_image, await File.ReadAllBytesAsync($"{Work}/image"));
+        Assert.Equal(image, await File.ReadAllBytesAsync($"{Work}/image"));
         await fixture.Pool.Snapshots.CreateAsync(_name, $"backup-{_name}-20261230");
         await Cluster.CairnAsync("backup", "target", "rm", _name);
         Assert.Equal($"backup-{_name}-20261230", Assert.Single(await fixture.Pool.Snapshots.ListAsync(_name)).Name);
@@ -97,8 +103,11 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
         await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "10s=1", "--from", "vms", "--label", $"test={_name}");
         ErrorAssert.Printed(ErrorCode.InUse, (await Cluster.TryCairnAsync("backup", "target", "rm", _name)).Error);
         await Cluster.CairnAsync("backup", "setup");
-        async Task<string[]> ListAsync() =>
-            [.. JsonNode.Parse(await Cluster.CairnAsync("backup", "ls", _name, "--format", "json"))!.AsArray().Select(b => $"{b!["id"]}")];
+        Assert.Contains(manual, await Cluster.CairnAsync("backup", "ls", _name, "--format", "json"));
+
+        // Polling with a command would connect to the cluster each time.
+        using BackupRepository target = await BackupRepository.OpenAsync(new($"{Work}/target"), TimeProvider.System);
+        async Task<string[]> ListAsync() => await target.ListAsync().Select(static backup => backup.Id).ToArrayAsync();
         async Task<bool> IsFailingAsync() => (await Cluster.TryCairnAsync("health", "detail"))
             .Output.Contains($"{Volume} (policy {_name}) failed", StringComparison.Ordinal);
 
@@ -108,6 +117,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
             await using InProcessService service = StartService();
             await Hang.UntilAsync(IsFailingAsync);
             Directory.Move($"{Work}/unmounted", $"{Work}/target");
+            await Hang.UntilAsync(ListAsync, static ids => ids.Length > 1);
             await Hang.UntilAsync(async () => !await IsFailingAsync());
             string first = (await ListAsync())[1];
             await Hang.UntilAsync(async () => await ListAsync() is [var oldest, var newest] && oldest == manual && newest != first);
@@ -141,6 +151,9 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
         try
         {
             await using InProcessService service = StartService();
+            await using CairnClient client = await Cluster.ConnectAsync();
+            VolumePool standbys = await VolumePool.OpenAsync(client, _name);
+            await Hang.UntilAsync(() => standbys.GetAsync(_name), static volume => volume.MirrorRole == MirrorRole.Ready);
             await WaitForAsync(_name, "ready for promotion");
             await Cluster.CairnAsync("volume", "promote", standby);
             await Cluster.CairnAsync("volume", "resize", standby, "+1M");
@@ -160,7 +173,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
         await CreateAsync();
         await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "daily=1", "--from", Volume);
-        await Cluster.CairnAsync("pool", "set", _name, "quota_max_bytes", "4M");
+        await Cluster.CairnAsync("pool", "set", _name, "quota_max_bytes", "64K");
         ErrorAssert.Printed(ErrorCode.QuotaExceeded, (await Cluster.TryCairnAsync("volume", "move", Volume, _name)).Error);
         await Cluster.CairnAsync("pool", "set", _name, "quota_max_bytes", "1G");
         await Cluster.CairnAsync("volume", "move", Volume, _name);
@@ -189,6 +202,12 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
     // A child process would briefly inherit the file locks of the monitors in this process.
     [DllImport("libc")]
     private static extern int mkfifo([MarshalAs(UnmanagedType.LPUTF8Str)] string path, UnixFileMode mode);
+
+    private async Task WriteAsync(byte[] data)
+    {
+        await using Volume volume = await fixture.Pool.OpenAsync(_name);
+        await volume.WriteAsync(0, data);
+    }
 
     private InProcessService StartService() => InProcessService.Start(BackupCommandLine.Build(), "--conf", Cluster.ConfPath);
 

@@ -79,9 +79,10 @@ public sealed class SegmentMapTests
         public int[] Restore()
         {
             int[] restored = new int[Blocks];
+            int[][] packs = [.. Index.Packs.Select(pack => _packs[(pack.Owner, pack.Number)])];
             foreach (SegmentIndex.Types.Extent e in Index.Extents)
             {
-                Array.Copy(_packs[(Index.Packs[e.Pack].Owner, Index.Packs[e.Pack].Number)], e.PackBlock, restored, e.Block, e.Count);
+                Array.Copy(packs[e.Pack], e.PackBlock, restored, e.Block, e.Count);
             }
 
             return restored;
