@@ -84,7 +84,7 @@ public class EventLoopTests : IDisposable
     }
 
     [Fact]
-    public async Task Work_queued_by_other_threadTotalRuns_in_order_on_the_loop_thread()
+    public async Task Work_queued_by_other_threads_runs_in_order_on_the_loop_thread()
     {
         const int Count = 20_000;
         EventLoop loop = new("test-work");

@@ -45,7 +45,7 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Serving_resumes_after_the_procesTotalRuns_out_of_file_descriptors()
+    public async Task Serving_resumes_after_the_process_runs_out_of_file_descriptors()
     {
         await ConnectAsync();
         _driver.PendingFailures = 1;
