@@ -32,9 +32,10 @@ internal static partial class PgComponentDependencies
 
     public static SortedDictionary<string, string[]> Read()
     {
-        var files = Directory.EnumerateFiles(GetRoot(), "*.cs", SearchOption.AllDirectories)
-            .Select(static path => (
-                Component: Path.GetRelativePath(GetRoot(), path).Split('/') is [var component, _, ..] ? component : "",
+        string root = GetRoot();
+        var files = Directory.EnumerateFiles(root, "*.cs", SearchOption.AllDirectories)
+            .Select(path => (
+                Component: Path.GetRelativePath(root, path).Split('/') is [var component, _, ..] ? component : "",
                 Code: StripCommentsAndStrings(File.ReadAllText(path))))
             .Where(static f => f.Component is not ("obj" or "bin"))
             .ToList();

@@ -9,7 +9,7 @@ internal static class ProjectFile
 
     /// <summary>Returns the paths of all projects under a repository directory, by project name.</summary>
     public static SortedDictionary<string, string> FindProjects(string directory) =>
-        new(Directory.EnumerateFiles(Path.Combine(Root, directory), "*.csproj", SearchOption.AllDirectories)
+        new(EnumerateProjects(Path.Combine(Root, directory))
             .ToDictionary(p => Path.GetFileNameWithoutExtension(p)), StringComparer.Ordinal);
 
     public static string[] GetReferences(string path) =>
@@ -17,6 +17,14 @@ internal static class ProjectFile
             .. XDocument.Load(path).Descendants("ProjectReference").Select(
                 r => Path.GetFileNameWithoutExtension((string)r.Attribute("Include")!)),
         ];
+
+    private static IEnumerable<string> EnumerateProjects(string directory)
+    {
+        IEnumerable<string> nested = Directory.EnumerateDirectories(directory)
+            .Where(static path => Path.GetFileName(path) is not ("bin" or "obj"))
+            .SelectMany(EnumerateProjects);
+        return Directory.EnumerateFiles(directory, "*.csproj").Concat(nested);
+    }
 
     private static string FindRoot()
     {

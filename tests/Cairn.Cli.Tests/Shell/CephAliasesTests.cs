@@ -6,6 +6,8 @@ namespace Cairn.Cli.Tests.Shell;
 
 public sealed partial class CephAliasesTests
 {
+    private static readonly RootCommand Root = CommandLine.CreateRootCommand();
+
     [Theory]
     [InlineData("osd pool create data 64 64 replicated fast", "pool create data --pg-num 64 --rule fast")]
     [InlineData("osd pool create data --size 2", "pool create data --size 2")]
@@ -24,7 +26,7 @@ public sealed partial class CephAliasesTests
     {
         string[] translated = CephAliases.Translate(typed.Split(' '))!;
         Assert.Equal(expected, string.Join(' ', translated));
-        Assert.Empty(CommandLine.CreateRootCommand().Parse(translated).Errors);
+        Assert.Empty(Root.Parse(translated).Errors);
     }
 
     /// <summary>Ceph would reject the first, and would interpret the others differently.</summary>
@@ -59,14 +61,14 @@ public sealed partial class CephAliasesTests
     public void Every_translation_and_hint_names_a_valid_Cairn_command() => Assert.All(
         CephAliases.Hints.Values.SelectMany(static a => QuotedCommandRegex().Matches(a).Select(static m => m.Groups[1].Value))
             .Concat(CephAliases.Translations.Values),
-        static line => Assert.Empty(CommandLine.CreateRootCommand().Parse(line.Split(' ')).UnmatchedTokens));
+        static line => Assert.Empty(Root.Parse(line.Split(' ')).UnmatchedTokens));
 
     [Fact]
     public void No_Cairn_command_is_mistaken_for_a_Ceph_command()
     {
         static IEnumerable<string[]> All(Command group, string[] path) =>
             group.Subcommands.SelectMany(c => All(c, [.. path, c.Name]).Prepend([.. path, c.Name]));
-        Assert.All(All(CommandLine.CreateRootCommand(), []), static path =>
+        Assert.All(All(Root, []), static path =>
         {
             Assert.Null(CephAliases.Translate([.. path, "x"]));
             Assert.Null(CephAliases.FindHint([.. path, "x"]));

@@ -14,6 +14,7 @@ namespace Cairn.Messaging.Tests.DataPlane;
 public class FrameStreamFuzzTests
 {
     private static readonly int[] PayloadSizes = [0, 1, 300, 4096, 16384, 40_000, 0, 70_000, 12];
+    private static readonly byte[][] ExpectedPayloads = [.. Enumerable.Range(0, PayloadSizes.Length).Select(Payload)];
     private static readonly byte[] Stream = WriteFrames();
 
     [Fact]
@@ -130,7 +131,7 @@ public class FrameStreamFuzzTests
             {
                 PgMessageFrame frame = Assert.IsType<PgMessageFrame>(received.Frame);
                 Assert.Equal(new PgId(1, (uint)count), frame.Pg);
-                Assert.True(received.Payload.Memory.Span.SequenceEqual(Payload(count)));
+                Assert.True(received.Payload.Memory.Span.SequenceEqual(ExpectedPayloads[count]));
                 received.Payload.Dispose();
                 count++;
             }

@@ -33,7 +33,7 @@ public static class WireCopy
 
     private static byte[] Join(List<ReadOnlyMemory<byte>> payload)
     {
-        byte[] data = new byte[payload.Sum(static p => p.Length)];
+        byte[] data = GC.AllocateUninitializedArray<byte>(payload.Sum(static p => p.Length));
         int at = 0;
         foreach (ReadOnlyMemory<byte> part in payload)
         {

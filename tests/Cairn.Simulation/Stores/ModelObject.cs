@@ -43,14 +43,10 @@ public sealed record ModelObject
 
     public ModelObject Write(ulong offset, ReadOnlySpan<byte> bytes)
     {
-        byte[] data = new byte[Math.Max(Data.Length, checked((int)offset + bytes.Length))];
-        Data.CopyTo(data, 0);
-        bytes.CopyTo(data.AsSpan((int)offset));
-        bool[] stored = new bool[data.Length];
-        IsStored.CopyTo(stored, 0);
-        stored.AsSpan((int)offset, bytes.Length).Fill(true);
-        // Only a complete overwrite clears the corruption.
-        return this with { Data = data, IsStored = stored, Corrupt = Corrupt && !(offset == 0 && bytes.Length >= Data.Length) };
+        int start = checked((int)offset);
+        ModelObject written = CopyAround(start, bytes.Length, isStored: true);
+        bytes.CopyTo(written.Data.AsSpan(start));
+        return written;
     }
 
     public ModelObject Zero(ulong offset, ulong length)
@@ -60,8 +56,10 @@ public sealed record ModelObject
             return this;
         }
 
-        ModelObject zeroed = Write(offset, new byte[checked((int)length)]);
-        zeroed.IsStored.AsSpan((int)offset, (int)length).Clear();
+        int start = checked((int)offset);
+        int count = checked((int)length);
+        ModelObject zeroed = CopyAround(start, count, isStored: false);
+        zeroed.Data.AsSpan(start, count).Clear();
         return zeroed;
     }
 
@@ -107,5 +105,32 @@ public sealed record ModelObject
         }
 
         return Crc32C.Append(crc, BitConverter.GetBytes(Xattrs.Count));
+    }
+
+    /// <summary>Copies the object except for the data in a range, which the caller must fill.</summary>
+    private ModelObject CopyAround(int start, int count, bool isStored)
+    {
+        int end = checked(start + count);
+        byte[] data = GC.AllocateUninitializedArray<byte>(Math.Max(Data.Length, end));
+        int keptBefore = Math.Min(start, Data.Length);
+        Data.AsSpan(0, keptBefore).CopyTo(data);
+        data.AsSpan(keptBefore, start - keptBefore).Clear();
+        if (end < Data.Length)
+        {
+            Data.AsSpan(end).CopyTo(data.AsSpan(end));
+        }
+
+        // Both objects share the allocation array if it does not change.
+        bool[] stored = IsStored;
+        if (stored.Length != data.Length || stored.AsSpan(start, count).Contains(!isStored))
+        {
+            stored = new bool[data.Length];
+            IsStored.CopyTo(stored, 0);
+            stored.AsSpan(start, count).Fill(isStored);
+        }
+
+        // Only a complete overwrite clears the corruption.
+        bool isComplete = start == 0 && count >= Data.Length;
+        return this with { Data = data, IsStored = stored, Corrupt = Corrupt && !isComplete };
     }
 }
