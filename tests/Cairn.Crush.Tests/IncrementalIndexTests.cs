@@ -11,9 +11,15 @@ public sealed class IncrementalIndexTests
     private static readonly string[] Classes = ["hdd", "ssd", "nvme"];
 
     [Fact]
-    public void Edits_produce_the_same_map_with_and_without_the_incremental_index()
+    public void Edits_produce_the_same_map_with_and_without_the_incremental_index() => AssertEditsProduceSameMap(seeds: 4);
+
+    [Fact]
+    [Soak]
+    public void Many_edits_produce_the_same_map_with_and_without_the_incremental_index() => AssertEditsProduceSameMap(seeds: 15);
+
+    private static void AssertEditsProduceSameMap(int seeds)
     {
-        for (int seed = 0; seed < 15; seed++)
+        for (int seed = 0; seed < seeds; seed++)
         {
             Random random = new(seed);
             CrushMap map = CrushMap.CreateDefault();

@@ -19,7 +19,13 @@ public sealed class OsdMapHistoryTests
         .Select((kind, osd, weight, pool) => CreateChange(kind, osd, weight, pool));
 
     [Fact]
-    public void A_chain_of_incrementals_produces_the_full_map() => AnyChange.Array[0, 40].Sample(changes =>
+    public void A_chain_of_incrementals_produces_the_full_map() => AssertChainsProduceFullMap(iterations: 50);
+
+    [Fact]
+    [Soak]
+    public void Many_chains_of_incrementals_produce_the_full_map() => AssertChainsProduceFullMap(iterations: 200);
+
+    private static void AssertChainsProduceFullMap(int iterations) => AnyChange.Array[0, 40].Sample(changes =>
     {
         OsdMap start = TestMapBuilder.Build(2, 3, 2).WithPool(1, 32);
         OsdMap truth = start;
@@ -37,10 +43,16 @@ public sealed class OsdMapHistoryTests
         Assert.Equal(truth.Digest, follower.Digest);
         Assert.Equal(truth.Digest, OsdMap.Decode(truth.Encode()).Digest);
         Assert.Equal(truth.Crush, follower.Crush);
-    }, iter: 200);
+    }, iter: iterations);
 
     [Fact]
-    public void An_incrementally_updated_mapping_equals_a_freshly_computed_one() => AnyChange.Array[0, 20].Sample(changes =>
+    public void An_incrementally_updated_mapping_equals_a_freshly_computed_one() => AssertUpdatedMappingsMatch(iterations: 50);
+
+    [Fact]
+    [Soak]
+    public void Many_incrementally_updated_mappings_equal_freshly_computed_ones() => AssertUpdatedMappingsMatch(iterations: 200);
+
+    private static void AssertUpdatedMappingsMatch(int iterations) => AnyChange.Array[0, 20].Sample(changes =>
     {
         OsdMap map = TestMapBuilder.Build(2, 3, 2).WithPool(1, 64);
         var mapping = ClusterMapping.Compute(map, previous: null);
@@ -57,7 +69,7 @@ public sealed class OsdMapHistoryTests
                 Assert.Equal(expected.ActingPrimary, found.ActingPrimary);
             }
         }
-    }, iter: 200);
+    }, iter: iterations);
 
     [Fact]
     public void An_incremental_is_rejected_when_applied_to_the_wrong_map()

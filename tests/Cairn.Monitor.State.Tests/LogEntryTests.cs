@@ -134,6 +134,13 @@ public sealed class LogEntryTests
 
     [Fact]
     public void The_same_log_produces_the_same_state_with_or_without_intermediate_snapshots() =>
+        AssertSnapshotsChangeNothing(iterations: 15);
+
+    [Fact]
+    [Soak]
+    public void Many_logs_produce_the_same_state_with_or_without_intermediate_snapshots() => AssertSnapshotsChangeNothing(iterations: 60);
+
+    private static void AssertSnapshotsChangeNothing(int iterations) =>
         Gen.Int[0, 1_000_000].Sample(seed =>
         {
             World world = CreateRandomHistory(seed);
@@ -148,7 +155,7 @@ public sealed class LogEntryTests
             }
 
             return MonitorStateCodec.Encode(world.State).AsSpan().SequenceEqual(MonitorStateCodec.Encode(replayed));
-        }, iter: 60, threads: 1);
+        }, iter: iterations, threads: 1);
 
     [Fact]
     public void Applying_the_incrementals_reproduces_the_map_of_the_leader_at_every_epoch() =>

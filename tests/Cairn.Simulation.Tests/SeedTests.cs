@@ -10,14 +10,26 @@ public sealed class SeedTests(SeedTests.SimulationRuns simulationRuns) : IClassF
         Assert.True(simulationRuns.Failed.Count == 0, string.Join('\n', simulationRuns.Failed));
 
     [Fact]
-    public void Short_runs_with_buckets_violate_no_property() => Assert.All(Enumerable.Range(900_000, 10), static seed =>
+    public void Short_runs_with_buckets_violate_no_property() => RunWithBuckets(seeds: 3);
+
+    [Fact]
+    [Soak]
+    public void More_runs_with_buckets_violate_no_property() => RunWithBuckets(seeds: 10);
+
+    private static void RunWithBuckets(int seeds) => Assert.All(Enumerable.Range(900_000, seeds), static seed =>
     {
         SimulationResult result = Simulation.Run((ulong)seed, new ScenarioOverrides { Buckets = true });
         Assert.True(result.Violations.Count == 0, $"scripts/soak sim --buckets all --seed {seed}: {string.Join('\n', result.Violations)}");
     });
 
     [Fact]
-    public void Short_runs_with_locks_and_watches_violate_no_property() => Assert.All(Enumerable.Range(900_000, 20), static seed =>
+    public void Short_runs_with_locks_and_watches_violate_no_property() => RunWithLocksAndWatches(seeds: 8);
+
+    [Fact]
+    [Soak]
+    public void More_runs_with_locks_and_watches_violate_no_property() => RunWithLocksAndWatches(seeds: 20);
+
+    private static void RunWithLocksAndWatches(int seeds) => Assert.All(Enumerable.Range(900_000, seeds), static seed =>
     {
         SimulationResult result = Simulation.Run((ulong)seed, new ScenarioOverrides { Leases = true });
         Assert.True(result.Violations.Count == 0, $"scripts/soak sim --leases all --seed {seed}: {string.Join('\n', result.Violations)}");

@@ -58,6 +58,11 @@ public sealed class FaultInjectionTests
             };
             (List<string> states, int acknowledged) = await RunUntilFailure(storage, failing);
             stops += acknowledged < states.Count - 1 ? 1 : 0;
+            if (stops > 5)
+            {
+                // A short campaign tests only a sample of the later calls.
+                step = Campaign.Choose(quick: 39, full: 13);
+            }
 
             storage.Fault = null;
             Assert.Empty(RunFsck(storage).Errors);

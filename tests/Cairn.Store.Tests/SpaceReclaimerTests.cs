@@ -135,9 +135,10 @@ public sealed class SpaceReclaimerTests
 
     public static TheoryData<double, bool> GetEmptyingCases()
     {
-        TheoryData<double, bool> cases = new() { { 0, false }, { 0.6, true } };
+        TheoryData<double, bool> cases = new() { { 0.6, true } };
         if (Campaign.IsFull)
         {
+            cases.Add(0, false);
             cases.Add(0, true);
             cases.Add(0.6, false);
         }

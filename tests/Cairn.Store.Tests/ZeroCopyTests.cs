@@ -158,14 +158,22 @@ public sealed class ZeroCopyTests
     }
 
     [Fact]
-    public void A_heap_array_is_pinned_during_a_read()
+    public void A_heap_array_is_pinned_during_a_read() =>
+        AssertPinnedDuringRead(collect: static () => GC.Collect(1, GCCollectionMode.Forced, blocking: true, compacting: true));
+
+    [Fact]
+    [Soak]
+    public void A_heap_array_stays_pinned_through_a_full_collection() =>
+        AssertPinnedDuringRead(collect: static () => GC.Collect(2, GCCollectionMode.Aggressive, blocking: true, compacting: true));
+
+    private static void AssertPinnedDuringRead(Action collect)
     {
         byte[] content = new byte[MiB];
         Random.Shared.NextBytes(content);
         using var buffers = new AlignedBufferPool(0);
         var file = new RecordingFile(content);
         Memory<byte> result = AllocateAligned(2 * IBlockFile.BlockSize, pinned: false);
-        var pieces = new GcTriggeringList([CreatePiece(file, content, 0, 2 * IBlockFile.BlockSize, 0)]);
+        var pieces = new GcTriggeringList([CreatePiece(file, content, 0, 2 * IBlockFile.BlockSize, 0)], collect);
 
         new DiskReader(buffers).Read(pieces, result.Span, "a");
 
@@ -294,7 +302,7 @@ public sealed class ZeroCopyTests
     }
 
     /// <summary>A list that triggers a compacting collection on every access after the first.</summary>
-    private sealed class GcTriggeringList(IReadOnlyList<ExtentRead> pieces) : IReadOnlyList<ExtentRead>
+    private sealed class GcTriggeringList(IReadOnlyList<ExtentRead> pieces, Action collect) : IReadOnlyList<ExtentRead>
     {
         private int _taken;
 
@@ -306,7 +314,7 @@ public sealed class ZeroCopyTests
             {
                 if (_taken++ > 0)
                 {
-                    GC.Collect(2, GCCollectionMode.Aggressive, blocking: true, compacting: true);
+                    collect();
                 }
 
                 return pieces[index];

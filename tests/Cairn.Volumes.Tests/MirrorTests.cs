@@ -76,7 +76,10 @@ public sealed class MirrorTests
 
     /// <summary>The sides take turns. In the last round, a forced promotion must find a whole image.</summary>
     [Theory]
-    [MemberData(nameof(Seeds))]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    [InlineData(4)]
     public void Killed_synchronizations_leave_complete_snapshots_and_never_two_promotable_copies(int seed) => Simulate(
         async world =>
         {
@@ -112,6 +115,12 @@ public sealed class MirrorTests
             }
         },
         seed);
+
+    [Theory]
+    [Soak]
+    [MemberData(nameof(Seeds))]
+    public void Killed_synchronizations_are_harmless_in_many_histories(int seed) =>
+        Killed_synchronizations_leave_complete_snapshots_and_never_two_promotable_copies(seed);
 
     /// <summary>The two copies recognize their common snapshot by its name, so another one with that name would hide changes.</summary>
     [Fact]

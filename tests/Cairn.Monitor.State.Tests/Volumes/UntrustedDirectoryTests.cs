@@ -137,7 +137,15 @@ public sealed class UntrustedDirectoryTests
     /// <summary>An exception would stop every monitor, and again after each restart.</summary>
     [Fact]
     public void No_directory_makes_a_monitor_throw_and_every_volume_in_it_can_be_removed() =>
-        Gen.Int[0, 1_000_000].Sample(static seed => new UntrustedDirectoryTests().LoadAndRemove(new Random(seed)), iter: 300, threads: 1);
+        LoadAndRemoveRandomDirectories(iterations: 75);
+
+    [Fact]
+    [Soak]
+    public void Hundreds_of_random_directories_can_be_loaded_and_emptied() => LoadAndRemoveRandomDirectories(iterations: 300);
+
+    private static void LoadAndRemoveRandomDirectories(int iterations) =>
+        Gen.Int[0, 1_000_000].Sample(
+            static seed => new UntrustedDirectoryTests().LoadAndRemove(new Random(seed)), iter: iterations, threads: 1);
 
     private static string Id(int number) => $"{number:x32}";
 

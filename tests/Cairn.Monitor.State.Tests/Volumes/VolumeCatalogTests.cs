@@ -549,8 +549,6 @@ public sealed class VolumeCatalogTests
     /// <summary>The indexes are not stored, so a monitor that starts from a Raft snapshot must rebuild the same ones.</summary>
     [Theory]
     [InlineData(1)]
-    [InlineData(2)]
-    [InlineData(3)]
     public void A_monitor_that_restarts_from_a_snapshot_before_each_command_reaches_the_same_state(int seed)
     {
         RandomVolumeCommands commands = new(_world, new Random(seed));
@@ -571,6 +569,14 @@ public sealed class VolumeCatalogTests
             Assert.Equal("", _world.GetHealth("VOLUME_DAMAGED"));
         }
     }
+
+    [Theory]
+    [Soak]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void Restarts_from_snapshots_change_nothing_in_several_histories(int seed) =>
+        A_monitor_that_restarts_from_a_snapshot_before_each_command_reaches_the_same_state(seed);
 
     private ChangeResult Fence(string host) => _world.Run("v", new() { BreakLock = new VolumeBreakLock { Host = host } });
 

@@ -90,11 +90,17 @@ public sealed class BucketConfigTests
         + "</LifecycleConfiguration>"));
 
     [Fact]
-    public void A_damaged_document_is_either_valid_or_refused() => Mutations.Pick([.. Documents.Keys]).SelectMany(
+    public void A_damaged_document_is_either_valid_or_refused() => AssertValidOrRefused(iterations: 4_000);
+
+    [Fact]
+    [Soak]
+    public void Many_damaged_documents_are_either_valid_or_refused() => AssertValidOrRefused(iterations: 20_000);
+
+    private static void AssertValidOrRefused(int iterations) => Mutations.Pick([.. Documents.Keys]).SelectMany(
         static name => Mutations.Of(Documents[name]).Select(text => (name, text))).Sample(
         static document => Mutations.RunUnlessRefused(
             () => Parse(document.name, document.text).Allows(new("bob", "GetObject", "b/x", static _ => ["1"]), null, null)),
-        iter: 20_000);
+        iter: iterations);
 
     [Theory]
     [InlineData("<!DOCTYPE a [<!ENTITY b 'bb'><!ENTITY c '&b;&b;'>]><a>&c;</a>", 1)]

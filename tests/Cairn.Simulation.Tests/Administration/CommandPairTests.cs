@@ -5,25 +5,53 @@ namespace Cairn.Simulation.Tests.Administration;
 
 public sealed class CommandPairTests
 {
+    /// <summary>Consecutive seeds run a pair on the same OSD and on different ones, both at once and staggered.</summary>
+    private const int VariantsPerPair = 4;
+
     [Fact]
-    public void No_pair_of_concurrent_destructive_commands_leaves_a_PG_below_min_size()
+    public void No_pair_of_concurrent_destructive_commands_leaves_a_PG_below_min_size() => AssertPairsAreSafe(roundsMin: 1);
+
+    [Fact]
+    [Soak]
+    public void No_variant_of_any_pair_leaves_a_PG_below_min_size() => AssertPairsAreSafe(roundsMin: VariantsPerPair);
+
+    private static void AssertPairsAreSafe(int roundsMin)
     {
-        var results = new SimulationResult[CommandPair.CaseCount];
-        Parallel.For(0, results.Length, new ParallelOptions { MaxDegreeOfParallelism = Environment.ProcessorCount },
-            i => results[i] = PairSimulation.Run((ulong)i, CommandPair.FromSeed((ulong)i)));
-
-        string[] failed =
-            [.. results.Where(static r => r.Violations.Count > 0).Select(static r => $"--seed {r.Seed}: {r.Violations[0]}")];
-        Assert.True(failed.Length == 0, $"replay with scripts/soak sim --pairs all\n{string.Join('\n', failed)}");
-
         // Refusing everything would be safe too. Only 'osd destroy' always needs its flag.
-        HashSet<string> expected =
+        HashSet<string> uncovered =
         [
             .. DestructiveCommand.All.Select(static c => c.Name == "osd destroy" ? $"refused {c.Name}" : $"accepted {c.Name}"),
             "operation Drain Completed", "operation Replace Completed", "operation Retire Completed", "operation RemoveHost Completed",
             "path safety check repeated",
         ];
-        Assert.Empty(expected.Except(results.SelectMany(static r => r.Coverage.Counts).Select(static c => $"{c.Kind} {c.Name}")));
+        for (int round = 0; round < VariantsPerPair; round++)
+        {
+            SimulationResult[] results = RunOneVariantOfEachPair(round);
+            string[] failed =
+                [.. results.Where(static r => r.Violations.Count > 0).Select(static r => $"--seed {r.Seed}: {r.Violations[0]}")];
+            Assert.True(failed.Length == 0, $"replay with scripts/soak sim --pairs all\n{string.Join('\n', failed)}");
+
+            uncovered.ExceptWith(results.SelectMany(static r => r.Coverage.Counts).Select(static c => $"{c.Kind} {c.Name}"));
+            if (round + 1 >= roundsMin && uncovered.Count == 0)
+            {
+                break;
+            }
+        }
+
+        Assert.Empty(uncovered);
+    }
+
+    private static SimulationResult[] RunOneVariantOfEachPair(int round)
+    {
+        var results = new SimulationResult[CommandPair.CaseCount / VariantsPerPair];
+        ParallelOptions options = new() { MaxDegreeOfParallelism = Environment.ProcessorCount };
+        Parallel.For(0, results.Length, options, pair =>
+        {
+            int variant = (pair + round) % VariantsPerPair;
+            ulong seed = (ulong)((pair * VariantsPerPair) + variant);
+            results[pair] = PairSimulation.Run(seed, CommandPair.FromSeed(seed));
+        });
+        return results;
     }
 
     [Theory]

@@ -155,7 +155,10 @@ public sealed class MoveTests
 
     /// <summary>Odd seeds have two hosts that share the volume, and check each other's writes. Even seeds start with a clone.</summary>
     [Theory]
-    [MemberData(nameof(Seeds))]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    [InlineData(4)]
     public void Guests_read_what_they_wrote_while_the_volume_moves_back_and_forth_under_faults(int seed) => Simulate(
         async world =>
         {
@@ -202,6 +205,12 @@ public sealed class MoveTests
             AssertBytes(expected, await ReadAsync(pools[moves % 2], name));
         },
         seed);
+
+    [Theory]
+    [Soak]
+    [MemberData(nameof(Seeds))]
+    public void Guests_read_what_they_wrote_in_many_histories_of_moves(int seed) =>
+        Guests_read_what_they_wrote_while_the_volume_moves_back_and_forth_under_faults(seed);
 
     private static bool IsPaused(SimulatedVolumes world) => world.Cluster.Monitor.State.Volumes.Pools.Values
         .SelectMany(static p => p.Volumes.Values).Any(static (CatalogVolume v) => v.Pace is { Paused: true });
