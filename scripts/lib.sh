@@ -2,6 +2,7 @@
 
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 BIN=$ROOT/artifacts/bin
+TEST_BIN=$ROOT/artifacts/test-bin
 # The names of the links to the multi-call executable.
 DAEMONS=(cairn-mon cairn-osd cairn-nbd cairn-csi cairn-s3 cairn-backup cairn-web)
 
@@ -83,19 +84,10 @@ need_grpc_python() {
 
 # Installs the packages of the Node.js samples in artifacts/node.
 need_grpc_node() {
-    need node nodejs npm npm jq jq
+    need node nodejs npm npm
     local into=$ROOT/artifacts/node
     cmp -s "$ROOT/docs/samples/package-lock.json" "$into/installed" && return
-    mkdir -p "$into"
-    cp "$ROOT/docs/samples/package.json" "$into"
-    # The lock file names no registry. Without the address of each archive, npm spends a minute reading the packages' release histories.
-    jq --arg registry "$(npm config get registry)" '
-        .packages |= with_entries(
-            (.key | sub(".*node_modules/"; "")) as $name
-            | "\($name | sub(".*/"; ""))-\(.value.version).tgz" as $file
-            | if $name == "" then . else .value.resolved = "\($registry | rtrimstr("/"))/\($name)/-/\($file)" end)' \
-        "$ROOT/docs/samples/package-lock.json" >"$into/package-lock.json"
-    npm ci --prefix "$into" --ignore-scripts --no-audit --no-fund --loglevel error >/dev/null
+    node "$ROOT/scripts/build.lib/install-packages.mjs" "$ROOT/docs/samples" "$into" >/dev/null
     cp "$ROOT/docs/samples/package-lock.json" "$into/installed"
 }
 
