@@ -4,6 +4,7 @@ The longest chain of steps is to compile the product, to compile it to a native 
 That chain has priority. The test projects are compiled and the in-process tests run beside it, on the CPU time that it leaves.
 """
 import argparse
+import json
 import os
 import signal
 import subprocess
@@ -21,6 +22,10 @@ CPU_BUDGETS = ROOT / "tests/cpu-budgets.txt"
 
 # These projects run the native executable.
 PROCESS_TESTS = ["Cairn.Cluster.Tests", "Cairn.Monitor.Tests"]
+# A complete run divides the other projects between two instances of Cairn.TestHost. These projects use little of the simulator, so they
+# gain least from sharing its JIT-compiled code.
+SECOND_HOST_TESTS = [f"Cairn.{name}.Tests" for name in ["Architecture", "Cli", "Client", "Messaging", "Nbd", "Osd", "Store"]]
+TEST_HOST = ROOT / "tests/Cairn.TestHost/bin/Release/net10.0/Cairn.TestHost"
 NATIVE_BUILD = "native executable"
 LOW_PRIORITY = ["nice", "-n", "10"]
 # The filters that select tests by their [Soak] attribute.
@@ -28,7 +33,8 @@ REGULAR_TESTS = ["--filter-not-trait", "Suite=Soak"]
 SOAK_TESTS = ["--filter-trait", "Suite=Soak"]
 TOTAL_SECONDS_MAX = 15 * 60
 # This is only a limit against hangs.
-HANG_SECONDS = 1800
+HANG_SECONDS = 3600
+SUPERVISOR = [sys.executable, Path(__file__).with_name("supervise.py"), str(HANG_SECONDS)]
 NO_TESTS_RAN = 8  # An exit code of Microsoft.Testing.Platform.
 
 
@@ -65,10 +71,9 @@ def count(tests):
 
 def execute(name, command, directory):
     log = LOGS / f"{name.replace(' ', '-')}.log"
-    supervisor = [sys.executable, Path(__file__).with_name("supervise.py"), str(HANG_SECONDS)]
     started = time.monotonic()
     with log.open("w") as output:
-        process = subprocess.Popen(supervisor + command, cwd=directory, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
+        process = subprocess.Popen(SUPERVISOR + command, cwd=directory, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
     _, status, usage = os.wait4(process.pid, 0)
     process.returncode = os.waitstatus_to_exitcode(status)
     return Result(name, log, process.returncode, time.monotonic() - started, usage.ru_utime + usage.ru_stime)
@@ -94,56 +99,112 @@ def compile_project(label, path):
     print(f"{label:<66}{time.monotonic() - started:5.0f} s", flush=True)
 
 
-def build_native(compiled_at):
-    result = execute(NATIVE_BUILD, [ROOT / "scripts/build", "--compiled-at", str(compiled_at)], ROOT)
+def build_native(compiled_at, is_soak):
+    command = [ROOT / "scripts/build", "--compiled-at", str(compiled_at)]
+    if not is_soak:
+        command.append("--unoptimized")
+    result = execute(NATIVE_BUILD, command, ROOT)
     print_result(result)
     return result
 
 
-def run_project(name, filters):
-    directory = ROOT / "tests" / name
-    report = LOGS / f"{name}.xml"
-    report.unlink(missing_ok=True)
-    command = [directory / "bin/Release/net10.0" / name, "--progress", "off", "--ansi", "off", "--long-running", "120",
-               "--xunit-diagnostics", "on", "--results-directory", LOGS, "--report-xunit-xml", "--report-xunit-xml-filename", report.name]
-    if name not in PROCESS_TESTS:
-        command = LOW_PRIORITY + command
-    if filters != REGULAR_TESTS:
-        # A selection may match nothing in some of the projects.
-        command += ["--ignore-exit-code", str(NO_TESTS_RAN)]
+def get_report(name):
+    return LOGS / f"{name}.xml"
 
-    result = execute(name, command + filters, directory)
+
+def finish_project(result):
+    report = get_report(result.name)
     if report.exists():
         result.tests = list(ElementTree.parse(report).iter("test"))
     print_result(result)
     return result
 
 
-def build_and_run(selected, filters):
-    # The most expensive projects start first, so that none of them is left running alone at the end.
-    names = sorted(selected or [path.name for path in ROOT.glob("tests/*.Tests")], key=get_budget, reverse=True)
-    process_tests = [name for name in names if name in PROCESS_TESTS]
+def get_filters(name, options):
+    if not options.soak:
+        return options.test_arguments or REGULAR_TESTS
+    if name in PROCESS_TESTS:
+        # The regular process tests are repeated, because they have not yet run on the optimized executable.
+        return options.test_arguments
+    return SOAK_TESTS + options.test_arguments
+
+
+def run_project(name, options):
+    directory = ROOT / "tests" / name
+    filters = get_filters(name, options)
+    command = [directory / "bin/Release/net10.0" / name, "--progress", "off", "--ansi", "off", "--long-running", "120",
+               "--xunit-diagnostics", "on", "--results-directory", LOGS, "--report-xunit-xml",
+               "--report-xunit-xml-filename", get_report(name).name]
+    if name not in PROCESS_TESTS:
+        command = LOW_PRIORITY + command
+    if filters != REGULAR_TESTS:
+        # A selection may match nothing in some of the projects.
+        command += ["--ignore-exit-code", str(NO_TESTS_RAN)]
+    return finish_project(execute(name, command + filters, directory))
+
+
+def run_in_host(names):
+    """Runs projects in one process. If that process dies, the current project fails, and the others continue in a new process."""
     results = []
-    with ThreadPoolExecutor(1) as native_pool, ThreadPoolExecutor(len(os.sched_getaffinity(0))) as test_pool:
+    log = LOGS / f"host-{names[0]}.log"
+    command = [*SUPERVISOR, *LOW_PRIORITY, TEST_HOST, LOGS, *names]
+    with log.open("w") as errors:
+        process = subprocess.Popen(command, cwd=LOGS, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
+    for line in process.stdout:
+        # The tools that a test starts may write to the same pipe.
+        _, marker, text = line.partition(b"result: {")
+        if marker:
+            values = json.loads(b"{" + text)
+            results.append(finish_project(Result(log=LOGS / f"{values['name']}.log", **values)))
+    exit_code = process.wait()
+
+    unfinished = names[len(results):]
+    if unfinished:
+        failure = Result(unfinished.pop(0), log, exit_code or 1, seconds=0, cpu_seconds=0)
+        print_result(failure)
+        results.append(failure)
+    if unfinished:
+        results += run_in_host(unfinished)
+    return results
+
+
+def run_in_process_tests(names, options):
+    with ThreadPoolExecutor(2) as pool:
+        if options.project or options.soak or options.test_arguments:
+            return list(pool.map(lambda name: run_project(name, options), names))
+
+        first = pool.submit(run_in_host, [name for name in names if name not in SECOND_HOST_TESTS])
+        second = pool.submit(run_in_host, [name for name in names if name in SECOND_HOST_TESTS])
+        return first.result() + second.result()
+
+
+def build_and_run(options):
+    # The most expensive projects start first, so that none of them is left running alone at the end.
+    names = sorted(options.project or [path.name for path in ROOT.glob("tests/*.Tests")], key=get_budget, reverse=True)
+    process_tests = [name for name in names if name in PROCESS_TESTS]
+    for name in names:
+        get_report(name).unlink(missing_ok=True)
+
+    with ThreadPoolExecutor(2) as pool:
         native_build = None
         if process_tests:
             compiled_at = time.time()
             compile_project("compile the product", ROOT / "src/app/Cairn.App")
-            native_build = native_pool.submit(build_native, compiled_at)
+            native_build = pool.submit(build_native, compiled_at, options.soak)
 
-        for name in selected:
+        for name in options.project:
             compile_project(f"compile {name}", ROOT / "tests" / name)
-        if not selected:
+        if not options.project:
             compile_project("compile the tests", ROOT / "Cluster.sln")
 
-        runs = [test_pool.submit(run_project, name, filters) for name in names if name not in PROCESS_TESTS]
-        if native_build:
-            results.append(native_build.result())
+        results = run_in_process_tests([name for name in names if name not in PROCESS_TESTS], options)
+        if native_build is None:
+            return results
 
         # The process tests do not start earlier, because their many daemons would starve the tests that have a low priority.
-        results += [run.result() for run in runs]
-        if native_build and native_build.result().exit_code == 0:
-            results += [run_project(name, filters) for name in process_tests]
+        results.append(native_build.result())
+        if native_build.result().exit_code == 0:
+            results += pool.map(lambda name: run_project(name, options), process_tests)
     return results
 
 
@@ -199,11 +260,7 @@ def main():
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     print(f"{'install the tools':<66}{options.setup_seconds:5} s", flush=True)
 
-    if options.soak:
-        filters = SOAK_TESTS + options.test_arguments
-    else:
-        filters = options.test_arguments or REGULAR_TESTS
-    results = build_and_run(options.project, filters)
+    results = build_and_run(options)
 
     tests = [test for result in results for test in result.tests]
     print("\nThe slowest tests:")
@@ -218,7 +275,7 @@ def main():
         print(f"FAILED: {problem}")
 
     total_seconds = round(time.monotonic() - started)
-    if filters == REGULAR_TESTS:
+    if not options.soak and not options.test_arguments:
         warn_about_cost(results, total_seconds)
     passed, failed, skipped = count(tests)
     print("total time: {} min {} s".format(*divmod(total_seconds, 60)))

@@ -7,6 +7,9 @@ namespace Cairn.Cluster.Tests;
 /// Upper bounds on the cost of an operation, in units that can be counted on any host: system calls, wakeups, allocated bytes and copies.
 /// Except for <see cref="Budgets"/>, each bound is what an unbatched path would need, or twice the observed value.
 /// </summary>
+/// <remarks>The test runs alone, because on a busy host the allocations of timers would hide those of the operations.</remarks>
+[Collection(nameof(CostTests))]
+[CollectionDefinition(nameof(CostTests), DisableParallelization = true)]
 public sealed class CostTests
 {
     private const int MaxPasses = 5;
@@ -29,6 +32,15 @@ public sealed class CostTests
         new("erasure", "read", Operations: 1000, OsdBytes: 14_500, ClientBytes: 3_500),
     ];
 
+    /// <summary>The same for the build of <c>scripts/test</c>. Without the optimizer, some values are boxed.</summary>
+    private static readonly AllocationBudget[] UnoptimizedBudgets =
+    [
+        new("data", "write", Operations: 1000, OsdBytes: 99_600, ClientBytes: 91_800),
+        new("data", "read", Operations: 1000, OsdBytes: 93_250, ClientBytes: 92_000),
+        new("erasure", "write", Operations: 400, OsdBytes: 972_000, ClientBytes: 93_300),
+        new("erasure", "read", Operations: 400, OsdBytes: 914_500, ClientBytes: 93_500),
+    ];
+
     [Fact]
     public async Task An_operation_stays_within_its_budget_of_system_calls_wakeups_allocations_and_copies()
     {
@@ -36,7 +48,8 @@ public sealed class CostTests
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "osd_mon_report_interval=5s");
         await cluster.CairnAsync("pool", "create", "erasure", "--erasure", "2+1", "--pg-num", "4");
         await cluster.CreatePoolAsync("data", pgs: 16);
-        foreach (AllocationBudget budget in Budgets)
+        AllocationBudget[] budgets = CairnExecutable.IsUnoptimized ? UnoptimizedBudgets : Budgets;
+        foreach (AllocationBudget budget in budgets)
         {
             await AssertWithinBudgetAsync(cluster, budget);
         }

@@ -2,4 +2,4 @@ using Xunit.Sdk;
 using Xunit.v3;
 
 // Every test has its own monitors, which spend most of their time waiting for elections.
-[assembly: Parallelization(Mode = ParallelMode.All, MaxThreads = 8, Algorithm = ParallelAlgorithm.Conservative)]
+[assembly: Parallelization(Mode = ParallelMode.All, MaxThreads = 3, Algorithm = ParallelAlgorithm.Conservative)]

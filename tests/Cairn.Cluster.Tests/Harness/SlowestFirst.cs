@@ -12,7 +12,7 @@ public sealed class SlowestFirst : ITestCollectionOrderer
         typeof(Volumes.SnapshotTests), typeof(SilenceTests), typeof(RescueTests), typeof(LostHistoryTests), typeof(Volumes.FaultTests),
         typeof(MonitorChangeTests), typeof(MapCatchUpTests), typeof(Soak.FaultSoakTests),
         typeof(Volumes.NbdClientsTests), typeof(LargeIndexTests), typeof(BackoffTests), typeof(CrashTests), typeof(QuorumTests),
-        typeof(CostTests), typeof(Volumes.ErasureTests), typeof(Releases.ReleasedClusterTests),
+        typeof(Volumes.ErasureTests), typeof(Releases.ReleasedClusterTests),
     ];
 
     public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(IReadOnlyCollection<TTestCollection> testCollections)

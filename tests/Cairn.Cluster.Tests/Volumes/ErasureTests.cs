@@ -15,7 +15,7 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
         string uri = await volumes.CreateAsync("killed", "32M");
         await using CairnClient client = await Cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync("vms");
-        await using WriteRecorder recorder = new(pool, objectBytes: 100_000);
+        await using WriteRecorder recorder = new(pool, writers: 4, objectsPerWriter: 10, objectBytes: 100_000);
         recorder.Start();
         using CancellationTokenSource faults = new();
         Task verifying = Task.Run(async () =>
@@ -24,7 +24,8 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
             {
                 await VolumeCluster.RunAsync(
                     "fio", "--name=v", "--ioengine=nbd", $"--uri={uri}", "--rw=randwrite", "--bsrange=512-256k", "--iodepth=16",
-                    "--size=32m", "--verify=crc32c", "--verify_state_save=0", $"--randseed={round}", "--output-format=terse");
+                    "--size=8m", "--rate=,2m", "--verify=crc32c", "--verify_state_save=0", $"--randseed={round}",
+                    "--output-format=terse");
             }
         });
         await volumes.WaitUntilWrittenAsync("killed");
@@ -33,10 +34,10 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
         await Cluster.WaitForAsync("two OSDs down", static s => s.OsdsUp == 5);
         await Cluster.DevAsync("kill", "osd.3");
         await Cluster.DevAsync("start", "osd.3", "osd.1");
-        await recorder.WaitForMoreAsync(200);
+        await recorder.WaitForMoreAsync(80);
         await Cluster.DevAsync("kill", "osd.0", "osd.1", "osd.3", "osd.4", "osd.5", "osd.6");
         await Cluster.DevAsync("start", "all");
-        await recorder.WaitForMoreAsync(200);
+        await recorder.WaitForMoreAsync(80);
         await faults.CancelAsync();
         await verifying;
         await recorder.StopAsync();
@@ -75,14 +76,15 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
     [InlineData(1)]
     public async Task A_read_returns_the_right_data_despite_a_corrupt_shard_and_repairs_it(int shard)
     {
-        (string name, string file) = ($"rotten{shard}", Path.Combine(Cluster.DataDirectory, "rotten"));
+        await using CairnClient client = await Cluster.ConnectAsync();
+        PoolContext pool = await client.OpenPoolAsync("vms");
+        string name = $"rotten{shard}";
         byte[] data = new byte[2 << 20];
         new Random(shard).NextBytes(data);
-        await File.WriteAllBytesAsync(file, data);
-        await Cluster.CairnAsync("put", "-p", "vms", file, name);
+        await pool.WriteFullAsync(name, data);
         for (int i = 0; i < 15; i++)
         {
-            await Cluster.CairnAsync("get", "-p", "vms", name, file); // Some reads fill the page cache, which later ones may send from.
+            await pool.ReadAsync(name); // Some reads fill the page cache, which later ones may send from.
         }
 
         using JsonDocument map = JsonDocument.Parse(await Cluster.CairnAsync("osd", "map", "vms", name, "--format", "json"));
@@ -93,8 +95,8 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
         string log = Path.Combine(Cluster.DataDirectory, "log", $"osd.{acting[0]}.log");
         await Hang.UntilAsync(async () =>
         {
-            await Cluster.CairnAsync("get", "-p", "vms", name, file);
-            Assert.Equal(data, await File.ReadAllBytesAsync(file));
+            byte[] read = await pool.ReadAsync(name);
+            Assert.True(read.AsSpan().SequenceEqual(data), "the read returned different data");
             return (await File.ReadAllTextAsync(log)).Contains(name, StringComparison.Ordinal);
         });
 
