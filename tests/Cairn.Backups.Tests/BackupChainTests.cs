@@ -109,7 +109,11 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
                 if (now == request)
                 {
                     count = request + 2;
-                    await Open().RemoveAsync([previous]);
+
+                    // The removal cannot free space while the running backup may need it.
+                    Exception? refusal = await Record.ExceptionAsync(() => Open().RemoveAsync([previous]));
+                    Assert.True(refusal is null or BackupException { Code: ErrorCode.InUse }, $"{refusal}");
+                    Assert.False(await Open().ListAsync().AnyAsync(backup => backup.Id == previous));
                 }
             }));
 

@@ -74,8 +74,13 @@ public sealed class HiddenFileTests
 
             // No history keeps the space from being freed in the end.
             string[] ids = await _repository.ListAsync().Select(static backup => backup.Id).ToArrayAsync();
+            Exception? refusal = await Record.ExceptionAsync(() => _repository.RemoveAsync(ids));
+            if (refusal is not null)
+            {
+                Assert.Contains("backup adopt", refusal.Message);
+            }
+
             await AdoptAsync();
-            await _repository.RemoveAsync(ids);
             await Chain.CollectAsync(default);
             Assert.All(_store.Objects.Keys, static path => Assert.Matches("(inventory|removed)$", path));
         }

@@ -6,6 +6,7 @@ namespace Cairn.Backups.Tests;
 public sealed class UnreliableTargetTests : IDisposable
 {
     private const string ChainId = "0123456789abcdef";
+    private const string LaterChainId = "fedcba9876543210";
     private const string Inventory = $"backups/{ChainId}/inventory";
 
     private readonly UnreliableStore _store = new();
@@ -69,8 +70,7 @@ public sealed class UnreliableTargetTests : IDisposable
             await CreateBackupsWithSharedAndUnsharedDataAsync();
             Exception? kill = await Record.ExceptionAsync(() => RemoveAsync(MemoryBackupStore.KillAt(request), 1, 2));
             await CreateAsync(4, owner: 2);
-            await Record.ExceptionAsync(() => RemoveAsync(1));
-            await Record.ExceptionAsync(() => RemoveAsync(2));
+            await RemoveAsync(1, 2);
 
             await AssertRestorableAsync(3, 4);
             Assert.Equal(2, await _repository.ListAsync().CountAsync());
@@ -281,6 +281,134 @@ public sealed class UnreliableTargetTests : IDisposable
         Assert.Single(await Chain.ListAsync(default));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_adoption_frees_the_space_of_removed_backups_in_a_full_target(bool hasNewerBackup)
+    {
+        await CreateAsync(1, owner: 1);
+        _store.Objects.TryRemove(Inventory, out _);
+        int[] kept = hasNewerBackup ? [2] : [];
+        if (hasNewerBackup)
+        {
+            await CreateAsync(2, owner: 2);
+        }
+
+        _store.Capacity = _store.Objects.Count - 2;
+        ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), "backup adopt");
+
+        await AdoptAsync();
+
+        Assert.Equal(2 * kept.Length, ListData().Length);
+        Assert.Equal(kept.Length, await _repository.ListAsync().CountAsync());
+        await AssertRestorableAsync(kept);
+    }
+
+    [Fact]
+    public async Task An_adoption_is_refused_if_a_backup_in_the_inventory_has_lost_its_records_since_it_was_shown()
+    {
+        await CreateAsync(1, owner: 1);
+        _store.Objects.TryRemove(Inventory, out _);
+        await CreateAsync(2, owner: 2);
+        BackupAdoption shown = await _repository.PlanAdoptionAsync();
+        LoseRecords(2);
+
+        ErrorAssert.Is(ErrorCode.ConcurrentChange, await Assert.ThrowsAsync<BackupException>(() => _repository.AdoptAsync(shown.Code)));
+
+        Assert.Equal(4, ListData().Length);
+    }
+
+    [Fact]
+    public async Task A_backup_that_was_killed_after_its_manifest_is_incomplete_until_the_next_one_starts()
+    {
+        await Chain.StartAsync(GetName(1), new StartRecord { Size = SegmentMap.BlockBytes }, default);
+        await Chain.WriteManifestAsync(GetName(1), [], default);
+
+        BackupVerification result = await _repository.VerifyAsync([]).SingleAsync();
+
+        Assert.False(result.Backup.IsComplete);
+        Assert.Contains("incomplete", result.Problem);
+
+        // A finished backup looks the same in a copy with an older inventory, so a restore must still work.
+        Assert.Empty(await _repository.ReadAsync(result.Backup).ToArrayAsync());
+        await CreateAsync(2, owner: 2);
+        await AssertRestorableAsync(1, 2);
+    }
+
+    [Fact]
+    public async Task An_adoption_leaves_out_a_volume_whose_backup_is_running()
+    {
+        AddUncoveredGarbage(ChainId);
+        AddUncoveredGarbage(LaterChainId);
+        _repository.ListBusyChainsAsync = static _ => Task.FromResult<IEnumerable<string>>([ChainId]);
+
+        ErrorAssert.Is(ErrorCode.InUse, await Assert.ThrowsAsync<BackupException>(AdoptAsync), ChainId);
+
+        Assert.Contains(ChainId, Assert.Single(ListData()));
+        Assert.DoesNotContain(Inventory, _store.Objects.Keys);
+    }
+
+    [Fact]
+    public async Task An_adoption_continues_after_a_damaged_volume_and_can_be_repeated_for_it()
+    {
+        await CreateAsync(2, owner: 2);
+        AddUncoveredGarbage(ChainId);
+        AddUncoveredGarbage(LaterChainId);
+        byte[] manifest = _store.Objects[$"backups/{ChainId}/{GetName(2)}.manifest"];
+        manifest[0] ^= 1;
+
+        ErrorAssert.Is(ErrorCode.DataCorrupt, await Assert.ThrowsAsync<BackupException>(AdoptAsync), GetName(2));
+
+        Assert.Equal(3, ListData().Length);
+        manifest[0] ^= 1;
+        await AdoptAsync();
+        Assert.Equal(2, ListData().Length);
+        await AssertRestorableAsync(2);
+    }
+
+    [Fact]
+    public async Task An_adoption_that_is_killed_at_any_request_is_finished_by_repeating_it()
+    {
+        for (int request = 0; ; request++)
+        {
+            _store.Objects.Clear();
+            await CreateAsync(2, owner: 2);
+            await CreateAsync(3, owner: 3);
+            await Chain.RemoveAsync(GetName(2), default);
+            AddUncoveredGarbage(ChainId);
+            AddUncoveredGarbage(LaterChainId);
+            BackupAdoption shown = await _repository.PlanAdoptionAsync();
+            MemoryBackupStore store = new(_store.Objects) { BeforeRequest = MemoryBackupStore.KillAt(request) };
+            using BackupRepository repository = new(store, new BackupObjectCodec(null));
+
+            Exception? kill = await Record.ExceptionAsync(() => repository.AdoptAsync(shown.Code));
+            await AdoptAsync();
+
+            Assert.Equal(2, ListData().Length);
+            Assert.Single(await Chain.ListAsync(default));
+            await AssertRestorableAsync(3);
+            if (kill is null)
+            {
+                break;
+            }
+
+            Assert.Equal("killed", kill.Message);
+        }
+    }
+
+    [Fact]
+    public async Task An_incomplete_backup_that_keeps_space_from_being_freed_is_reported()
+    {
+        await CreateAsync(1, owner: 1);
+        await Chain.StartAsync(GetName(2), new StartRecord { Parent = GetName(1) }, default);
+
+        ErrorAssert.Is(ErrorCode.InUse, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), GetName(2));
+        _store.Objects.TryRemove(Inventory, out _);
+        ErrorAssert.Is(ErrorCode.DataCorrupt, await Assert.ThrowsAsync<BackupException>(AdoptAsync), GetName(2));
+
+        Assert.Equal(2, ListData().Length);
+    }
+
     [Fact]
     public async Task Tombstones_do_not_accumulate()
     {
@@ -367,6 +495,12 @@ public sealed class UnreliableTargetTests : IDisposable
     {
         BackupAdoption shown = await _repository.PlanAdoptionAsync();
         await _repository.AdoptAsync(shown.Code);
+    }
+
+    private void AddUncoveredGarbage(string chain)
+    {
+        _store.Objects[$"backups/{chain}/{GetName(1)}.removed"] = [];
+        _store.Objects[$"data/{chain}/{GetName(1)}/0.0"] = [];
     }
 
     private void LoseRecords(int number)

@@ -38,6 +38,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
 
     public static bool IsBackupId(string text) => IdPattern().IsMatch(text);
 
+    public static string GetName(string backupId) => backupId[(IdLength + 1)..];
+
     /// <summary>Whether several processes may write this object at the same time.</summary>
     public static bool HasSeveralWriters(string path) => Path.GetFileName(path) == InventoryFile || Path.GetExtension(path) == Tombstone;
 
@@ -62,8 +64,16 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         {
             string name = names[i];
             bool isStarted = state.Has(name + Start);
-            bool isComplete = isStarted && state.Has(name + End);
-            BackupInfo backup = new($"{id}-{name}", isComplete) { IsStarted = isStarted, IsUnfinished = state.IsUnfinished(name) };
+            bool hasBothRecords = isStarted && state.Has(name + End);
+
+            // While the inventory calls it unfinished, the next backup would remove it if the target hid its manifest.
+            bool isComplete = hasBothRecords && !state.Inventory.Unfinished.ContainsKey(name);
+            BackupInfo backup = new($"{id}-{name}", isComplete)
+            {
+                IsStarted = isStarted,
+                HasBothRecords = hasBothRecords,
+                IsUnfinished = state.IsUnfinished(name),
+            };
             try
             {
                 backups[i] = backup with { Record = await ReadStartAsync(state, name, limit) };
@@ -112,19 +122,23 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         return await WriteAsync(InventoryPath, inventory.ToByteArray(), token);
     }
 
-    /// <summary>Makes the inventory cover all data of a state, for which the user has confirmed that it shows every backup.</summary>
+    /// <summary>Frees space and makes the inventory cover all data, once the user has confirmed that a state shows every backup.</summary>
+    /// <remarks>The inventory is written last, because the target may be full, and because a repeat looks for uncovered data.</remarks>
     public async Task AdoptAsync(ChainState confirmed, CancellationToken token)
     {
-        ChainState state = await ReadStateAsync(token);
-        if (!state.HasSameRecords(confirmed))
-        {
-            throw new BackupException(ErrorCode.ConcurrentChange, $"{Records} has changed during the adoption; try again");
-        }
+        ChainState adopted = confirmed.Adopt();
+        ChainReferences references = await ReadReferencesAsync(adopted, token);
+        List<DataFile> stored = await ListStoredAsync(adopted, references, token);
+        await RequireUnchangedAsync(confirmed, token);
+        CollectionPlan plan = CollectionPlan.Create(adopted, references, stored);
 
-        Inventory inventory = confirmed.GetNextInventory();
-        inventory.Covered.Clear();
-        inventory.Covered.AddRange(inventory.Backups.Union(confirmed.Owners));
-        await WriteAsync(InventoryPath, inventory.ToByteArray(), token);
+        // Uncovered data goes last, so that a repeat finds the chain. The tombstones stay, because the stored inventory needs them.
+        HashSet<string> covered = [.. confirmed.Inventory.Covered];
+        await DeleteGarbageAsync(plan.Garbage.Where(file => covered.Contains(file.Owner)), token);
+        await DeleteGarbageAsync(plan.Garbage.Where(file => !covered.Contains(file.Owner)), token);
+
+        await RequireUnchangedAsync(confirmed, token);
+        await WriteAsync(InventoryPath, adopted.Inventory.ToByteArray(), token);
     }
 
     /// <summary>Lists the records, and tries to read those that are expected but not listed.</summary>
@@ -207,11 +221,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public async Task<string?> CollectAsync(CancellationToken token)
     {
         CollectionPlan plan = await PlanCollectionAsync(token);
-        foreach (IGrouping<string, DataFile> files in plan.Garbage.GroupBy(static file => file.Owner))
-        {
-            await DeleteDataAsync(files.Key, files.Select(static file => file.Name), token);
-        }
-
+        await DeleteGarbageAsync(plan.Garbage, token);
         foreach (string name in plan.Tombstones)
         {
             await store.DeleteAsync($"{Records}/{name}{Tombstone}", token);
@@ -247,12 +257,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         {
             ChainState state = await ReadStateAsync(token);
             ChainReferences references = await ReadReferencesAsync(state, token);
-            List<DataFile> stored = [];
-            foreach (string owner in state.Owners.Union(references.Needed.Select(static file => file.Owner)))
-            {
-                List<string> files = await ListDataAsync(owner, token);
-                stored.AddRange(files.Where(static file => DataPattern().IsMatch(file)).Select(file => new DataFile(owner, file)));
-            }
+            List<DataFile> stored = await ListStoredAsync(state, references, token);
 
             // Reading is not atomic, so a single pass could miss both a backup that is being removed and its new successor.
             ChainState after = await ReadStateAsync(token);
@@ -261,6 +266,35 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
                 return CollectionPlan.Create(state, references, stored);
             }
         }
+    }
+
+    private async Task RequireUnchangedAsync(ChainState confirmed, CancellationToken token)
+    {
+        ChainState state = await ReadStateAsync(token);
+        if (!state.HasSameRecords(confirmed))
+        {
+            throw new BackupException(ErrorCode.ConcurrentChange, $"{Records} has changed during the adoption; try again");
+        }
+    }
+
+    private async Task DeleteGarbageAsync(IEnumerable<DataFile> garbage, CancellationToken token)
+    {
+        foreach (IGrouping<string, DataFile> files in garbage.GroupBy(static file => file.Owner))
+        {
+            await DeleteDataAsync(files.Key, files.Select(static file => file.Name), token);
+        }
+    }
+
+    private async Task<List<DataFile>> ListStoredAsync(ChainState state, ChainReferences references, CancellationToken token)
+    {
+        List<DataFile> stored = [];
+        foreach (string owner in state.Owners.Union(references.Needed.Select(static file => file.Owner)))
+        {
+            List<string> files = await ListDataAsync(owner, token);
+            stored.AddRange(files.Where(static file => DataPattern().IsMatch(file)).Select(file => new DataFile(owner, file)));
+        }
+
+        return stored;
     }
 
     private async Task<ChainReferences> ReadReferencesAsync(ChainState state, CancellationToken token)

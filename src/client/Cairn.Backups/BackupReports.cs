@@ -28,10 +28,13 @@ public sealed record BackupInfo(string Id, bool IsComplete)
     /// <summary>Whether the target has shown its start record.</summary>
     internal bool IsStarted { get; init; }
 
+    /// <summary>Whether the target has shown its start record and its manifest. A restore does not depend on the inventory.</summary>
+    internal bool HasBothRecords { get; init; }
+
     /// <summary>Whether it is known to be running or interrupted. A missing manifest does not prove that.</summary>
     internal bool IsUnfinished { get; init; }
 
-    internal string Name => Id[(BackupChain.IdLength + 1)..];
+    internal string Name => BackupChain.GetName(Id);
 }
 
 /// <summary>A backup that has just been completed.</summary>
@@ -48,8 +51,10 @@ public sealed record BackupResult(BackupInfo Backup, bool IsFull, bool IsResumed
 /// <summary>The volumes that have data which their inventory does not cover, so that their space cannot be freed.</summary>
 /// <param name="Chains">For each volume, the digits with which the IDs of its backups start. It may have no backups left.</param>
 /// <param name="Backups">All backups of those volumes that the target shows.</param>
+/// <param name="Lost">The IDs of the backups that an inventory names, but that have no records. The adoption removes them.</param>
 /// <param name="Code">Confirms exactly this list.</param>
-public sealed record BackupAdoption(IReadOnlyList<string> Chains, IReadOnlyList<BackupInfo> Backups, string Code);
+public sealed record BackupAdoption(
+    IReadOnlyList<string> Chains, IReadOnlyList<BackupInfo> Backups, IReadOnlyList<string> Lost, string Code);
 
 /// <param name="Problem">Why the backup cannot be restored, or an empty string.</param>
 public sealed record BackupVerification(BackupInfo Backup, string Problem);

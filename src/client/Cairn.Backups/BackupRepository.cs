@@ -18,7 +18,7 @@ public sealed class BackupRepository : IDisposable
 
     internal BackupRepository(IBackupStore store, BackupObjectCodec codec) => (_store, _codec) = (store, codec);
 
-    /// <summary>Returns the chains that a backup is running for. A verification does not report their unfinished backups.</summary>
+    /// <summary>Returns the chains that a backup is running for. They are not adopted, and may have unfinished backups.</summary>
     internal Func<CancellationToken, Task<IEnumerable<string>>>? ListBusyChainsAsync { get; set; }
 
     /// <summary>Opens a target, and checks the key.</summary>
@@ -45,7 +45,7 @@ public sealed class BackupRepository : IDisposable
     public async IAsyncEnumerable<BackupInfo> ListAsync(
         string? volume = null, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
-        foreach (string chain in await ListChainsAsync(cancellationToken))
+        foreach (string chain in await ListChainsAsync("backups", cancellationToken))
         {
             BackupInfo[] backups = await GetChain(chain).ListAsync(cancellationToken);
             foreach (BackupInfo backup in volume is null || backups.Any(b => b.Volume == volume) ? backups : [])
@@ -58,10 +58,10 @@ public sealed class BackupRepository : IDisposable
     /// <summary>Finds a backup by its ID.</summary>
     public async Task<BackupInfo> GetAsync(string id, CancellationToken cancellationToken = default) =>
         (BackupChain.IsBackupId(id) ? await GetChain(id).ListAsync(cancellationToken) : []).FirstOrDefault(backup => backup.Id == id)
-        ?? throw new BackupException(ErrorCode.NotFound, $"the target has no backup '{id}'; 'cairn backup ls' shows the IDs");
+        ?? throw CreateNotFound(id);
 
     /// <summary>Reads and checks the data of a backup, in ascending order. Everything else is zero.</summary>
-    /// <exception cref="BackupException">The backup is incomplete. This is thrown at once.</exception>
+    /// <exception cref="BackupException">The backup lacks one of its records. This is thrown at once.</exception>
     public IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> ReadAsync(
         BackupInfo backup, CancellationToken cancellationToken = default) =>
         FindDefect(backup) is { } defect
@@ -88,6 +88,11 @@ public sealed class BackupRepository : IDisposable
         {
             (intact, previous) = (previous == backup.Id[..BackupChain.IdLength] ? intact : [], backup.Id[..BackupChain.IdLength]);
             string? problem = FindDefect(backup) ?? await FindDamageAsync(backup, intact, progress, cancellationToken);
+            if (problem is null && !backup.IsComplete)
+            {
+                problem = "it is incomplete: its data is intact, but the inventory calls it unfinished until the volume's next backup";
+            }
+
             if (problem is null || ids.Count > 0 || await IsSettledAsync(backup, cancellationToken))
             {
                 yield return new(backup, problem ?? "");
@@ -96,7 +101,9 @@ public sealed class BackupRepository : IDisposable
     }
 
     /// <summary>Removes backups, and deletes the data that no other backup needs. No other backup is affected.</summary>
-    /// <exception cref="BackupException">One of them does not exist. No backup was removed.</exception>
+    /// <exception cref="BackupException">
+    /// One of them neither exists nor has a tombstone, and none was removed. Or the space of a volume cannot be freed.
+    /// </exception>
     public async Task RemoveAsync(IReadOnlyCollection<string> ids, CancellationToken cancellationToken = default)
     {
         // The same instance must remove and collect, because it remembers the removals that a full target could not record.
@@ -104,18 +111,21 @@ public sealed class BackupRepository : IDisposable
             .Distinct().ToDictionary(static id => id, GetChain);
         try
         {
-            foreach (BackupInfo backup in await GetAllAsync(ids, cancellationToken).ToListAsync(cancellationToken))
+            string[] ordered = [.. ids.Distinct().Order(StringComparer.Ordinal)];
+            foreach (string id in ordered)
             {
-                await chains[backup.Id[..BackupChain.IdLength]].RemoveAsync(backup.Name, cancellationToken);
+                await RequireKnownAsync(id, cancellationToken);
+            }
+
+            foreach (string id in ordered)
+            {
+                await chains[id[..BackupChain.IdLength]].RemoveAsync(BackupChain.GetName(id), cancellationToken);
             }
         }
         finally
         {
             // Even if a backup does not exist, because an interrupted removal may have left its data.
-            foreach (BackupChain chain in chains.Values)
-            {
-                await chain.CollectAsync(cancellationToken);
-            }
+            await ForEachChainAsync(chains.Values, chain => chain.CollectAsync(cancellationToken));
         }
     }
 
@@ -128,7 +138,9 @@ public sealed class BackupRepository : IDisposable
 
     /// <summary>Declares that a list of backups is complete, and deletes the data of their volumes that none of them needs.</summary>
     /// <param name="code">The code of the list, from <see cref="PlanAdoptionAsync"/>.</param>
-    /// <exception cref="BackupException">The target shows a different list now. Nothing was changed.</exception>
+    /// <exception cref="BackupException">
+    /// The target shows a different list now, and nothing was changed. Or some volumes failed, and the others were adopted.
+    /// </exception>
     public async Task<BackupAdoption> AdoptAsync(string code, CancellationToken cancellationToken = default)
     {
         List<ChainState> states = await FindUncoveredAsync(cancellationToken);
@@ -140,17 +152,7 @@ public sealed class BackupRepository : IDisposable
                 $"the code '{code}' does not match the backups that the target shows now; run 'cairn backup adopt' without it to see them");
         }
 
-        foreach (ChainState state in states)
-        {
-            await GetChain(state.Id).AdoptAsync(state, cancellationToken);
-        }
-
-        // This comes last, so that a damaged backup does not keep other volumes from being adopted.
-        foreach (ChainState state in states)
-        {
-            await GetChain(state.Id).CollectAsync(cancellationToken);
-        }
-
+        await ForEachChainAsync(states, state => AdoptChainAsync(state, cancellationToken));
         return adoption;
     }
 
@@ -159,19 +161,90 @@ public sealed class BackupRepository : IDisposable
     /// <param name="id">The ID of a volume, a chain or a backup.</param>
     internal BackupChain GetChain(string id) => new(_store, _codec, id[..BackupChain.IdLength]);
 
-    private static string? FindDefect(BackupInfo backup) => backup.Damage is [_, ..] damage ? damage
-        : backup.IsComplete ? null : "it is incomplete: it is running or was interrupted, or its manifest is missing";
+    private static string? FindDefect(BackupInfo backup)
+    {
+        if (backup.Damage != "")
+        {
+            return backup.Damage;
+        }
+
+        return backup.HasBothRecords ? null : "it is incomplete: it is running or was interrupted, or its manifest is missing";
+    }
+
+    private static BackupException CreateNotFound(string id) =>
+        new(ErrorCode.NotFound, $"the target has no backup '{id}'; 'cairn backup ls' shows the IDs");
+
+    /// <summary>Reports failures at the end, so that one volume does not keep the space of the others from being freed.</summary>
+    private static async Task ForEachChainAsync<T>(IEnumerable<T> chains, Func<T, Task> action)
+    {
+        List<BackupException> failures = [];
+        foreach (T chain in chains)
+        {
+            try
+            {
+                await action(chain);
+            }
+            catch (BackupException e)
+            {
+                failures.Add(e);
+            }
+        }
+
+        if (failures.Count > 0)
+        {
+            string message = string.Join("; also, ", failures.Select(static failure => failure.Message).Distinct());
+            throw new BackupException(failures[0].Code, message, failures[0]);
+        }
+    }
+
+    /// <summary>Accepts a backup that has a tombstone, so that a removal can be repeated.</summary>
+    private async Task RequireKnownAsync(string id, CancellationToken token)
+    {
+        if (!BackupChain.IsBackupId(id))
+        {
+            throw CreateNotFound(id);
+        }
+
+        string name = BackupChain.GetName(id);
+        ChainState state = await GetChain(id).ReadStateAsync(token);
+        if (!state.GetBackups().Contains(name) && !state.Has(name + ChainState.Tombstone))
+        {
+            throw CreateNotFound(id);
+        }
+    }
+
+    private async Task AdoptChainAsync(ChainState confirmed, CancellationToken token)
+    {
+        if (await IsBusyAsync(confirmed.Id, token))
+        {
+            throw new BackupException(
+                ErrorCode.InUse, $"cannot adopt backups/{confirmed.Id} while a backup of its volume is running; try again later");
+        }
+
+        await GetChain(confirmed.Id).AdoptAsync(confirmed, token);
+    }
+
+    private async Task<bool> IsBusyAsync(string chain, CancellationToken token)
+    {
+        if (ListBusyChainsAsync is null)
+        {
+            return false;
+        }
+
+        IEnumerable<string> busy = await ListBusyChainsAsync(token);
+        return busy.Contains(chain);
+    }
 
     private IAsyncEnumerable<BackupInfo> GetAllAsync(IEnumerable<string> ids, CancellationToken token) => ids.Distinct()
         .Order(StringComparer.Ordinal).ToAsyncEnumerable().Select(async (string id, CancellationToken _) => await GetAsync(id, token));
 
-    private async Task<IEnumerable<string>> ListChainsAsync(CancellationToken token) =>
-        (await _store.ListAsync("backups", token)).Where(static c => c.Length == BackupChain.IdLength && c.All(char.IsAsciiHexDigitLower));
+    private async Task<IEnumerable<string>> ListChainsAsync(string directory, CancellationToken token) =>
+        (await _store.ListAsync(directory, token)).Where(static c => c.Length == BackupChain.IdLength && c.All(char.IsAsciiHexDigitLower));
 
     private async Task<List<ChainState>> FindUncoveredAsync(CancellationToken token)
     {
         List<ChainState> states = [];
-        foreach (string chain in await ListChainsAsync(token))
+        foreach (string chain in await ListChainsAsync("data", token))
         {
             ChainState state = await GetChain(chain).ReadStateAsync(token);
             if (state.Owners.Except(state.Inventory.Covered).Any())
@@ -187,15 +260,18 @@ public sealed class BackupRepository : IDisposable
     {
         const int CodeBytes = 6;
         List<BackupInfo> backups = [];
+        List<string> lost = [];
         foreach (ChainState state in states)
         {
-            backups.AddRange(await GetChain(state.Id).ListAsync(state, token));
+            backups.AddRange(await GetChain(state.Id).ListAsync(state.Adopt(), token));
+            lost.AddRange(state.GetLostBackups().Select(name => $"{state.Id}-{name}"));
         }
 
         string[] chains = [.. states.Select(static state => state.Id)];
-        string list = string.Join(' ', chains.Concat(backups.Select(static backup => backup.Id)));
+        string[] entries = [.. chains, .. backups.Select(static backup => backup.Id), "lost", .. lost];
+        string list = string.Join(' ', entries);
         byte[] digest = SHA256.HashData(Encoding.ASCII.GetBytes(list));
-        return new BackupAdoption(chains, backups, Convert.ToHexStringLower(digest, 0, CodeBytes));
+        return new BackupAdoption(chains, backups, lost, Convert.ToHexStringLower(digest, 0, CodeBytes));
     }
 
     private async Task CheckHeaderAsync(string url, bool create, CancellationToken token)
@@ -230,8 +306,7 @@ public sealed class BackupRepository : IDisposable
 
     /// <summary>Whether a problem is lasting, and not caused by a backup or a removal that ran meanwhile.</summary>
     private async Task<bool> IsSettledAsync(BackupInfo backup, CancellationToken token) =>
-        (backup.IsComplete || ListBusyChainsAsync is null
-            || !(await ListBusyChainsAsync(token)).Contains(backup.Id[..BackupChain.IdLength]))
+        (backup.IsComplete || !await IsBusyAsync(backup.Id[..BackupChain.IdLength], token))
         && (await GetChain(backup.Id).ListAsync(token)).Any(now => (now.Id, now.IsComplete) == (backup.Id, backup.IsComplete));
 
     private async Task<string?> FindDamageAsync(

@@ -51,7 +51,8 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         }
 
         _storedBytes += await chain.FinishAsync(name, token);
-        return new(backup with { IsComplete = true }, parent is null, interrupted is not null, _readBytes, _storedBytes);
+        BackupInfo finished = backup with { IsComplete = true, HasBothRecords = true };
+        return new(finished, parent is null, interrupted is not null, _readBytes, _storedBytes);
     }
 
     /// <summary>Reads the parent's manifest. Whatever exists after the start record has been written is safe from collectors.</summary>

@@ -2,9 +2,9 @@ namespace Cairn.Backups;
 
 /// <summary>What a target has shown of one volume's backups, and what follows from that. It may have hidden any file.</summary>
 /// <remarks>
-/// A backup enters the inventory before it uses any data, and leaves it only with a tombstone. So the inventory that a backup has entered
-/// names every backup that can need its data: it <i>covers</i> that data. A writer that cannot read the inventory starts a new one, which
-/// covers nothing older. Hiding a file can therefore keep space from being freed, but cannot make data look unused.
+/// A backup enters the inventory before it uses any data, and leaves it only with a tombstone or by a confirmed adoption. So the inventory
+/// that a backup has entered names every backup that can need its data: it <i>covers</i> that data. A writer that cannot read the inventory
+/// starts a new one, which covers nothing older. Hiding a file can therefore keep space from being freed, but cannot make data look unused.
 /// </remarks>
 /// <param name="Listed">The files that were listed in the directory of the records.</param>
 /// <param name="Owners">The backups that have a data directory.</param>
@@ -51,6 +51,19 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
         }
 
         return next;
+    }
+
+    /// <summary>The backups that only the inventory names. A removal leaves them if the target has no room for tombstones.</summary>
+    public string[] GetLostBackups() => [.. GetBackups().Where(name => !Has(name + Start) && !Has(name + Manifest))];
+
+    /// <summary>Returns the state after an adoption, whose inventory covers all data and omits the lost backups.</summary>
+    public ChainState Adopt()
+    {
+        ChainState remaining = this with { PendingTombstones = GetLostBackups() };
+        Inventory inventory = remaining.GetNextInventory();
+        inventory.Covered.Clear();
+        inventory.Covered.AddRange(inventory.Backups.Union(Owners));
+        return this with { Inventory = inventory };
     }
 
     /// <summary>The backups that have a file with this suffix.</summary>

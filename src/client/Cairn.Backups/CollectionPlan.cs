@@ -39,8 +39,10 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
             // A backup without a manifest may need anything that its parent needs.
             if (start.Parent != "" && !references.Manifests.Contains(start.Parent))
             {
-                string? manifest = state.IsUnfinished(name) ? null : $"backups/{state.Id}/{name}{ChainState.Manifest}";
-                return new CollectionPlan([], [], manifest);
+                throw CreateRefusal(
+                    state.IsUnfinished(name) ? ErrorCode.InUse : ErrorCode.DataCorrupt,
+                    $"backup {state.Id}-{name} may need any data, because neither it nor the backup that it builds on has a manifest",
+                    "If it is running, try again later. Otherwise check that the target is complete, or remove it with 'cairn backup rm'");
             }
 
             keptOwners.UnionWith(start.Resumes);

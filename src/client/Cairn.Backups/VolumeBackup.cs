@@ -42,7 +42,7 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         // Neither the volume's ID nor the snapshot's present ID survives a move.
         bool HasSnapshot(BackupInfo backup) => backup.Record is { } record
             && snapshots.Any(s => s.Name == record.Snapshot && s.OriginalId == record.SnapshotId && s.Created == backup.Created);
-        BackupInfo? newest = backups.LastOrDefault(backup => backup.IsComplete && HasSnapshot(backup));
+        BackupInfo? newest = backups.LastOrDefault(backup => backup.HasBothRecords && HasSnapshot(backup));
         BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];
         BackupInfo? last = unfinished.LastOrDefault(static backup => backup.IsStarted);
         bool HasBase(BackupInfo backup) => backup.Record!.Parent == "" || backup.Record.Parent == newest?.Name;

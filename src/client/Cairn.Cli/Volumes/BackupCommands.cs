@@ -207,6 +207,7 @@ internal static class BackupCommands
         return
         [
             .. FormatBackups(adoption.Backups),
+            .. adoption.Lost.Select(static id => $"the records of backup {id} are missing, so it will be removed with its data"),
             .. emptyChains.Select(static chain => $"no backup's ID starts with {chain}, so all of data/{chain} will be deleted"),
             "a backup of these volumes that is not listed will lose its data",
             $"if none is missing, repeat the command with --confirm {adoption.Code}",
