@@ -144,6 +144,7 @@ internal static class VolumeOpenHandler
 
         // Copy only the known fields. The caller's message may have unknown fields of any size, which must not enter the replicated state.
         handle.Client = new VolumeClientInfo { Id = command.Client.Id, Host = command.Client.Host, Process = command.Client.Process };
+        handle.Client.FollowsMoves = command.Client.FollowsMoves;
         (handle.Entity, handle.Number) = (editor.Entity, command.Handle);
         (handle.SinceUnixMs, handle.OpenedVersion) = (editor.Draft.StampUnixMs, openedVersion ?? volume.Record.Version);
 
