@@ -22,12 +22,17 @@ CPU_BUDGETS = ROOT / "tests/cpu-budgets.txt"
 
 # These projects run the native executable.
 PROCESS_TESTS = ["Cairn.Cluster.Tests", "Cairn.Monitor.Tests"]
-# A complete run divides the other projects between two instances of Cairn.TestHost. These projects use little of the simulator, so they
-# gain least from sharing its JIT-compiled code.
-SECOND_HOST_TESTS = [f"Cairn.{name}.Tests" for name in ["Architecture", "Cli", "Client", "Messaging", "Nbd", "Osd", "Store"]]
+# A complete run divides the other projects between three instances of Cairn.TestHost. The first group never waits for real time, so it runs
+# whenever a core is idle. The second group tests the I/O layer. The third consists of the remaining projects: the clients and the services.
+PURE_TESTS = [
+    f"Cairn.{name}.Tests"
+    for name in ["Architecture", "Crush", "Erasure", "Maps", "Metrics", "Monitor.State", "Objects", "Pg", "Simulation", "Volumes"]
+]
+IO_TESTS = [f"Cairn.{name}.Tests" for name in ["Messaging", "Nbd", "Osd", "Store"]]
 TEST_HOST = ROOT / "tests/Cairn.TestHost/bin/Release/net10.0/Cairn.TestHost"
 NATIVE_BUILD = "native executable"
 LOW_PRIORITY = ["nice", "-n", "10"]
+IDLE_PRIORITY = ["nice", "-n", "19"]
 # The filters that select tests by their [Soak] attribute.
 REGULAR_TESTS = ["--filter-not-trait", "Suite=Soak"]
 SOAK_TESTS = ["--filter-trait", "Suite=Soak"]
@@ -143,11 +148,11 @@ def run_project(name, options):
     return finish_project(execute(name, command + filters, directory))
 
 
-def run_in_host(names):
+def run_in_host(names, priority):
     """Runs projects in one process. If that process dies, the current project fails, and the others continue in a new process."""
     results = []
     log = LOGS / f"host-{names[0]}.log"
-    command = [*SUPERVISOR, *LOW_PRIORITY, TEST_HOST, LOGS, *names]
+    command = [*SUPERVISOR, *priority, TEST_HOST, LOGS, *names]
     with log.open("w") as errors:
         process = subprocess.Popen(command, cwd=LOGS, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
     for line in process.stdout:
@@ -164,18 +169,13 @@ def run_in_host(names):
         print_result(failure)
         results.append(failure)
     if unfinished:
-        results += run_in_host(unfinished)
+        results += run_in_host(unfinished, priority)
     return results
 
 
-def run_in_process_tests(names, options):
-    with ThreadPoolExecutor(2) as pool:
-        if options.project or options.soak or options.test_arguments:
-            return list(pool.map(lambda name: run_project(name, options), names))
-
-        first = pool.submit(run_in_host, [name for name in names if name not in SECOND_HOST_TESTS])
-        second = pool.submit(run_in_host, [name for name in names if name in SECOND_HOST_TESTS])
-        return first.result() + second.result()
+def run_separately(names, options):
+    with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        return list(pool.map(lambda name: run_project(name, options), names))
 
 
 def build_and_run(options):
@@ -185,7 +185,7 @@ def build_and_run(options):
     for name in names:
         get_report(name).unlink(missing_ok=True)
 
-    with ThreadPoolExecutor(2) as pool:
+    with ThreadPoolExecutor() as pool:
         native_build = None
         if process_tests:
             compiled_at = time.time()
@@ -197,14 +197,23 @@ def build_and_run(options):
         if not options.project:
             compile_project("compile the tests", ROOT / "Cluster.sln")
 
-        results = run_in_process_tests([name for name in names if name not in PROCESS_TESTS], options)
-        if native_build is None:
-            return results
+        pure_run = None
+        in_process_tests = [name for name in names if name not in PROCESS_TESTS]
+        if options.project or options.soak or options.test_arguments:
+            results = run_separately(in_process_tests, options)
+        else:
+            pure_run = pool.submit(run_in_host, PURE_TESTS, IDLE_PRIORITY)
+            io_run = pool.submit(run_in_host, IO_TESTS, LOW_PRIORITY)
+            results = run_in_host([name for name in in_process_tests if name not in PURE_TESTS + IO_TESTS], LOW_PRIORITY)
+            results += io_run.result()
 
-        # The process tests do not start earlier, because their many daemons would starve the tests that have a low priority.
-        results.append(native_build.result())
-        if native_build.result().exit_code == 0:
-            results += pool.map(lambda name: run_project(name, options), process_tests)
+        # The process tests do not start earlier, because their many daemons would starve the other tests that run in real time.
+        if native_build:
+            results.append(native_build.result())
+            if native_build.result().exit_code == 0:
+                results += run_separately(process_tests, options)
+        if pure_run:
+            results += pure_run.result()
     return results
 
 

@@ -7,6 +7,7 @@ namespace Cairn.Cluster.Tests;
 public sealed class BenchTests(SharedCluster shared)
 {
     [Fact]
+    [Soak]
     public async Task Kept_objects_are_complete_even_if_few_of_their_chunks_were_written()
     {
         TestCluster cluster = await shared.GetAsync();

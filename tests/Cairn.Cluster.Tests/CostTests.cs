@@ -20,6 +20,9 @@ public sealed class CostTests
     /// </summary>
     private const int BackgroundBytesPerSecond = 220_000;
 
+    /// <summary>What the OSDs additionally allocate for an operation in the unoptimized build, in which more values are boxed.</summary>
+    private const int UnoptimizedExtraBytes = 650;
+
     /// <summary>
     /// The bytes that a 4 KiB operation may allocate in the native build: about 7% more than in release 0.1. Lower a budget after an
     /// improvement, and give the reason for raising one. The client's budget includes up to 2 MB per pass for the benchmark itself.
@@ -32,15 +35,6 @@ public sealed class CostTests
         new("erasure", "read", Operations: 1000, OsdBytes: 14_500, ClientBytes: 3_500),
     ];
 
-    /// <summary>The same for the build of <c>scripts/test</c>. Without the optimizer, some values are boxed.</summary>
-    private static readonly AllocationBudget[] UnoptimizedBudgets =
-    [
-        new("data", "write", Operations: 1000, OsdBytes: 99_600, ClientBytes: 91_800),
-        new("data", "read", Operations: 1000, OsdBytes: 93_250, ClientBytes: 92_000),
-        new("erasure", "write", Operations: 400, OsdBytes: 972_000, ClientBytes: 93_300),
-        new("erasure", "read", Operations: 400, OsdBytes: 914_500, ClientBytes: 93_500),
-    ];
-
     [Fact]
     public async Task An_operation_stays_within_its_budget_of_system_calls_wakeups_allocations_and_copies()
     {
@@ -48,11 +42,6 @@ public sealed class CostTests
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3, "osd_mon_report_interval=5s");
         await cluster.CairnAsync("pool", "create", "erasure", "--erasure", "2+1", "--pg-num", "4");
         await cluster.CreatePoolAsync("data", pgs: 16);
-        AllocationBudget[] budgets = CairnExecutable.IsUnoptimized ? UnoptimizedBudgets : Budgets;
-        foreach (AllocationBudget budget in budgets)
-        {
-            await AssertWithinBudgetAsync(cluster, budget);
-        }
 
         // Five frames: to the primary, to two replicas, and back from them, plus the reply to the client. Each OSD's commit may wake its
         // loop.
@@ -74,6 +63,12 @@ public sealed class CostTests
             cluster, "write", "--size", "1MiB", "--objects", "100", "--duration", "0s", "-t", "8", "--verify", "--name", "large");
         Assert.InRange(SumOverOsds(large, "allocated_bytes_per_op"), 1, 1 << 20);
         Assert.All(GetOsdProcesses(large), static osd => Assert.InRange(osd.GetProperty("copies_per_byte").GetDouble(), 0, 0.5));
+
+        // These come last, when the caches and pools have stopped growing.
+        foreach (AllocationBudget budget in Budgets)
+        {
+            await AssertWithinBudgetAsync(cluster, budget);
+        }
     }
 
     /// <summary>
@@ -85,6 +80,7 @@ public sealed class CostTests
         string[] objects = budget.Work == "write" ? ["--size", "4KiB", "--objects", $"{budget.Operations}", "--keep"] : [];
         string[] command =
             ["bench", budget.Work, "-p", budget.Pool, "--name", "budget", "--duration", "0s", "-t", "1", "--format", "json", .. objects];
+        int osdBytesMax = budget.OsdBytes + (CairnExecutable.IsUnoptimized ? UnoptimizedExtraBytes : 0);
         List<string> passes = [];
         while (passes.Count < MaxPasses)
         {
@@ -97,7 +93,7 @@ public sealed class CostTests
             double osdBytes = SumOverOsds(report, "allocated_bytes_per_op") - backgroundBytes;
             passes.Add($"OSDs {osdBytes:0}, client {clientBytes:0}");
             TestContext.Current.TestOutputHelper?.WriteLine($"{budget}: {passes[^1]}, in {report.GetProperty("seconds")} s");
-            if (osdBytes <= budget.OsdBytes && clientBytes <= budget.ClientBytes)
+            if (osdBytes <= osdBytesMax && clientBytes <= budget.ClientBytes)
             {
                 return;
             }

@@ -31,6 +31,7 @@ public sealed class CrashTests
     }
 
     [Fact]
+    [Soak]
     public async Task Killing_the_monitor_leader_under_load_loses_nothing_and_writes_continue()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);

@@ -241,6 +241,7 @@ public sealed class KeyTests
     }
 
     [Fact]
+    [Soak]
     public async Task Roles_gateways_single_revocations_and_an_aborted_CA_rotation_work_end_to_end()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);

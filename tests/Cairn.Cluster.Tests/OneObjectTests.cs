@@ -60,6 +60,7 @@ public sealed class OneObjectTests(ObjectToolsFixture tools) : IClassFixture<Obj
 
     [Theory]
     [MemberData(nameof(Writers))]
+    [Soak]
     public async Task Each_tool_removes_the_file_of_another_completely_or_not_at_all(string writer)
     {
         await Task.WhenAll(tools.Readers.Select(async other =>

@@ -41,6 +41,7 @@ public sealed class CrashTests
     }
 
     [Fact]
+    [Soak]
     public async Task A_wiped_monitor_catches_up_from_its_peers()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
@@ -58,6 +59,7 @@ public sealed class CrashTests
     }
 
     [Fact]
+    [Soak]
     public async Task Monitors_that_lost_their_disks_do_not_reinitialize_the_cluster_while_the_remaining_one_is_down()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3, "mon_client_timeout = 2s");
@@ -139,6 +141,7 @@ public sealed class CrashTests
     /// Otherwise it would apply no more entries, and its callers would wait forever. After a restart, there may be free space again.
     /// </summary>
     [Fact]
+    [Soak]
     public async Task A_follower_that_cannot_write_its_snapshot_stops()
     {
         using TestQuorum quorum = TestQuorum.Create(3);
@@ -171,6 +174,7 @@ public sealed class CrashTests
     /// Otherwise it would stay the leader and commit nothing. The hung disk is simulated by a FIFO without a reader, which blocks on open.
     /// </summary>
     [Fact]
+    [Soak]
     public async Task A_monitor_whose_disk_hangs_exits()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1, "mon_disk_timeout = 5s");

@@ -16,6 +16,7 @@ public sealed class MemberTests
     private const int NoRestartExitCode = 78; // RestartPreventExitStatus in the systemd unit.
 
     [Fact]
+    [Soak]
     public async Task A_cluster_grows_from_three_monitors_to_five_and_shrinks_to_three_again()
     {
         using TestQuorum quorum = await TestQuorum.StartSubsetAsync(first: 3, count: 5);
@@ -56,6 +57,7 @@ public sealed class MemberTests
 
     /// <summary>Simulates a host with an outdated file: the other monitors have moved, and only mon_host was kept up to date.</summary>
     [Fact]
+    [Soak]
     public async Task A_joining_monitor_finds_the_others_through_mon_host_if_the_monitor_sections_are_outdated()
     {
         using TestQuorum quorum = await TestQuorum.StartSubsetAsync(first: 2, count: 3);
@@ -70,6 +72,7 @@ public sealed class MemberTests
     }
 
     [Fact]
+    [Soak]
     public async Task The_monitors_regain_their_quorum_after_all_addresses_have_changed()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(2);

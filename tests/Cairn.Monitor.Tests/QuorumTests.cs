@@ -75,6 +75,7 @@ public sealed class QuorumTests
 
     /// <summary>If the leader hung, an election would wait much longer for a reply on such a connection than on a new one.</summary>
     [Fact]
+    [Soak]
     public async Task No_monitor_stays_connected_to_the_leader()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);

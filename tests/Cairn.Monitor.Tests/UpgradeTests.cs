@@ -11,6 +11,7 @@ public sealed class UpgradeTests
     private const string NewReleaseOption = "mon_debug_test_feature_level=true";
 
     [Fact]
+    [Soak]
     public async Task An_older_monitor_never_receives_entries_it_cannot_apply_regardless_of_the_leader()
     {
         using TestQuorum quorum = TestQuorum.Create(3);

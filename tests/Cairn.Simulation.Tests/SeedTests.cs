@@ -3,11 +3,13 @@ using Cairn.Simulation.Coverage;
 
 namespace Cairn.Simulation.Tests;
 
-public sealed class SeedTests(SeedTests.SimulationRuns simulationRuns) : IClassFixture<SeedTests.SimulationRuns>
+public sealed class SeedTests
 {
+    /// <summary>Different seeds from those of a soak run that starts at 1.</summary>
+    private const ulong FirstSeed = 900_000;
+
     [Fact]
-    public void Many_short_runs_violate_no_property() =>
-        Assert.True(simulationRuns.Failed.Count == 0, string.Join('\n', simulationRuns.Failed));
+    public void Many_short_runs_violate_no_property() => RunSeeds(FirstSeed, count: 40, new CoverageCounts());
 
     [Fact]
     public void Short_runs_with_buckets_violate_no_property() => RunWithBuckets(seeds: 3);
@@ -36,10 +38,20 @@ public sealed class SeedTests(SeedTests.SimulationRuns simulationRuns) : IClassF
     });
 
     [Fact]
-    public void The_same_runs_cover_every_common_state_and_path()
+    [Soak]
+    public void Short_runs_cover_every_common_state_and_path()
     {
-        TestContext.Current.TestOutputHelper?.WriteLine($"{simulationRuns.Count} histories");
-        Assert.Empty(simulationRuns.Uncovered);
+        const int Batch = 10;
+        const int RunsMax = 220;
+        var coverage = new CoverageCounts();
+        for (ulong runs = 0; runs < RunsMax && FindUncovered().Count > 0; runs += Batch)
+        {
+            RunSeeds(FirstSeed + runs, Batch, coverage);
+        }
+
+        Assert.Empty(FindUncovered());
+
+        IReadOnlyList<string> FindUncovered() => ExpectedPaths.FindUncovered(coverage, commonOnly: true);
     }
 
     [Fact]
@@ -59,48 +71,25 @@ public sealed class SeedTests(SeedTests.SimulationRuns simulationRuns) : IClassF
     public void A_different_seed_gives_a_different_run() => Assert.NotEqual(
         Simulation.Run(7, Scenario.FromSeed(7)).Trace.Checksum, Simulation.Run(8, Scenario.FromSeed(8)).Trace.Checksum);
 
-    /// <summary>Runs the simulations once for all tests.</summary>
-    public sealed class SimulationRuns
+    private static void RunSeeds(ulong firstSeed, int count, CoverageCounts coverage)
     {
-        /// <summary>Different seeds from those of a soak run that starts at 1.</summary>
-        private const ulong FirstSeed = 900_000;
-
-        /// <summary>Further batches run only while a common path is not covered. Long campaigns: <c>scripts/soak sim</c>.</summary>
-        private const int CountMin = 40;
-        private const int CountMax = 220;
-        private const int Batch = 10;
-
-        public SimulationRuns()
+        var failed = new ConcurrentBag<string>();
+        ParallelOptions options = new() { MaxDegreeOfParallelism = Environment.ProcessorCount };
+        Parallel.For(0, count, options, i =>
         {
-            var failed = new ConcurrentBag<string>();
-            ParallelOptions options = new() { MaxDegreeOfParallelism = Environment.ProcessorCount };
-            for (; Count < CountMin || (Count < CountMax && Uncovered.Count > 0); Count += Batch)
+            ulong seed = firstSeed + (ulong)i;
+            SimulationResult result = Simulation.Run(seed, Scenario.FromSeed(seed));
+            if (result.Violations.Count > 0)
             {
-                Parallel.For(Count, Count + Batch, options, i =>
-                {
-                    ulong seed = FirstSeed + (ulong)i;
-                    SimulationResult result = Simulation.Run(seed, Scenario.FromSeed(seed));
-                    if (result.Violations.Count > 0)
-                    {
-                        failed.Add($"scripts/soak sim --seed {seed}: {result.Violations[0]}");
-                    }
-
-                    lock (Coverage)
-                    {
-                        Coverage.Add(result.Coverage);
-                    }
-                });
+                failed.Add($"scripts/soak sim --seed {seed}: {result.Violations[0]}");
             }
 
-            Failed = [.. failed.Order(StringComparer.Ordinal)];
-        }
+            lock (coverage)
+            {
+                coverage.Add(result.Coverage);
+            }
+        });
 
-        public int Count { get; }
-
-        public IReadOnlyList<string> Uncovered => ExpectedPaths.FindUncovered(Coverage, commonOnly: true);
-
-        public IReadOnlyList<string> Failed { get; }
-
-        public CoverageCounts Coverage { get; } = new();
+        Assert.True(failed.IsEmpty, string.Join(Environment.NewLine, failed.Order(StringComparer.Ordinal)));
     }
 }

@@ -8,11 +8,12 @@ public sealed class SlowestFirst : ITestCollectionOrderer
 {
     private static readonly Type[] Slowest =
     [
+        typeof(Releases.ReleasedClusterTests),
         typeof(Documentation.OperationsPageTests), typeof(Documentation.MarkdownPageTests), typeof(PartitionTests),
         typeof(Volumes.SnapshotTests), typeof(SilenceTests), typeof(RescueTests), typeof(LostHistoryTests), typeof(Volumes.FaultTests),
         typeof(MonitorChangeTests), typeof(MapCatchUpTests), typeof(Soak.FaultSoakTests),
         typeof(Volumes.NbdClientsTests), typeof(LargeIndexTests), typeof(BackoffTests), typeof(CrashTests), typeof(QuorumTests),
-        typeof(Volumes.ErasureTests), typeof(Releases.ReleasedClusterTests),
+        typeof(Volumes.ErasureTests),
     ];
 
     public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(IReadOnlyCollection<TTestCollection> testCollections)

@@ -48,6 +48,7 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
     }
 
     [Fact]
+    [Soak]
     public async Task Snapshots_and_clones_survive_a_split_and_the_migration_of_shards()
     {
         string uri = await volumes.CreateAsync("parent", "16M");

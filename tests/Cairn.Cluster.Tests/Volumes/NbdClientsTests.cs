@@ -106,6 +106,7 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
     }
 
     [Fact]
+    [Soak]
     public async Task Fio_verifies_every_block_while_an_OSD_dies()
     {
         string uri = await volumes.CreateAsync("fio", "64M");

@@ -13,6 +13,7 @@ public sealed class VolumeCommandLineTests(VolumeCluster volumes) : IClassFixtur
     private TestCluster Cluster => volumes.Cluster;
 
     [Fact]
+    [Soak]
     public async Task An_idle_reader_is_listed_and_blocks_removal_until_it_is_forced()
     {
         await volumes.CreateAsync("idle", "1M");
