@@ -5,7 +5,7 @@ import fs from "node:fs";
 import path from "node:path";
 
 const [source, destination] = process.argv.slice(2);
-const registry = execFileSync("npm", ["config", "get", "registry"], { encoding: "utf8" }).trim().replace(/\/$/, "");
+const registry = execFileSync("npm", ["config", "get", "registry", "--no-update-notifier"], { encoding: "utf8" }).replace(/\/?\s*$/, "");
 const lock = JSON.parse(fs.readFileSync(path.join(source, "package-lock.json"), "utf8"));
 for (const [location, entry] of Object.entries(lock.packages)) {
     if (location !== "") {
@@ -19,7 +19,8 @@ const staging = path.join(destination, "obj");
 fs.mkdirSync(staging, { recursive: true });
 fs.copyFileSync(path.join(source, "package.json"), path.join(staging, "package.json"));
 fs.writeFileSync(path.join(staging, "package-lock.json"), JSON.stringify(lock));
-execFileSync("npm", ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel", "error"], { cwd: staging, stdio: "inherit" });
+const options = ["--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier", "--loglevel", "error"];
+execFileSync("npm", ["ci", ...options], { cwd: staging, stdio: "inherit" });
 
 fs.rmSync(installed, { recursive: true, force: true });
 fs.renameSync(path.join(staging, "node_modules"), installed);

@@ -48,7 +48,14 @@ internal sealed class BlackholeRelay : IDisposable
         // "BPF_RET | BPF_K, 0" drops every packet.
         ulong instruction = 0x06;
         var program = new FilterProgram { Length = 1, Instructions = &instruction };
-        socket.SetRawSocketOption(SocketLevel, AttachFilter, MemoryMarshal.AsBytes(new ReadOnlySpan<FilterProgram>(in program)));
+        try
+        {
+            socket.SetRawSocketOption(SocketLevel, AttachFilter, MemoryMarshal.AsBytes(new ReadOnlySpan<FilterProgram>(in program)));
+        }
+        catch (SocketException e) when (e.SocketErrorCode == SocketError.AccessDenied && !Environment.IsPrivilegedProcess)
+        {
+            Assert.Skip("this kernel allows only root to attach a filter to a TCP socket");
+        }
     }
 
     private async Task RunAsync(HostPort target)
