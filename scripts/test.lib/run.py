@@ -173,6 +173,10 @@ def run_in_host(names, priority):
     return results
 
 
+def is_complete_run(options):
+    return not (options.project or options.soak or options.test_arguments)
+
+
 def run_separately(names, options):
     with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         return list(pool.map(lambda name: run_project(name, options), names))
@@ -199,7 +203,7 @@ def build_and_run(options):
 
         pure_run = None
         in_process_tests = [name for name in names if name not in PROCESS_TESTS]
-        if options.project or options.soak or options.test_arguments:
+        if not is_complete_run(options):
             results = run_separately(in_process_tests, options)
         else:
             pure_run = pool.submit(run_in_host, PURE_TESTS, IDLE_PRIORITY)
@@ -284,7 +288,7 @@ def main():
         print(f"FAILED: {problem}")
 
     total_seconds = round(time.monotonic() - started)
-    if not options.soak and not options.test_arguments:
+    if is_complete_run(options):
         warn_about_cost(results, total_seconds)
     passed, failed, skipped = count(tests)
     print("total time: {} min {} s".format(*divmod(total_seconds, 60)))

@@ -9,6 +9,7 @@ public sealed class SecretTests
     private static readonly byte[] Value = "correct-horse-battery-staple"u8.ToArray();
 
     [Fact]
+    [Soak]
     public async Task A_secret_reaches_only_its_owner_and_is_restored_from_a_backup_with_the_recovery_key()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);

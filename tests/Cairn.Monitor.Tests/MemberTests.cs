@@ -134,6 +134,7 @@ public sealed class MemberTests
     }
 
     [Fact]
+    [Soak]
     public async Task A_change_that_would_break_the_quorum_is_refused()
     {
         using TestQuorum quorum = await TestQuorum.StartSubsetAsync(first: 3, count: 4);

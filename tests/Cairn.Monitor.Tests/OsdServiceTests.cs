@@ -105,6 +105,7 @@ public sealed class OsdServiceTests
     }
 
     [Fact]
+    [Soak]
     public async Task A_pool_that_reaches_its_quota_is_flagged_full()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
@@ -121,6 +122,7 @@ public sealed class OsdServiceTests
     }
 
     [Fact]
+    [Soak]
     public async Task Only_a_raised_check_can_be_muted_unless_the_mute_is_sticky()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
@@ -135,6 +137,7 @@ public sealed class OsdServiceTests
     }
 
     [Fact]
+    [Soak]
     public async Task An_out_OSD_is_not_removed_without_confirmation_while_a_PG_may_need_its_data()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);

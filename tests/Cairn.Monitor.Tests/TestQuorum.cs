@@ -42,6 +42,11 @@ internal sealed class TestQuorum : IDisposable
 
     public static TestQuorum Create(int count, string options = "")
     {
+        if (count > 1)
+        {
+            ClusterLimit.RecordStart();
+        }
+
         string directory = System.IO.Directory.CreateTempSubdirectory("cairn-mon-test-").FullName;
         string tls = Path.Combine(directory, "tls");
         Guid fsid = Guid.NewGuid();

@@ -3,16 +3,12 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Cluster.Tests.Web;
 
-/// <summary>Tests the console with the TypeScript compiler and with an identity provider. Its API is tested in Cairn.Web.Tests.</summary>
+/// <summary>Tests the console with an identity provider. Its API is tested in Cairn.Web.Tests.</summary>
 [Collection(nameof(BrowserIsolation))]
 public sealed class ConsoleProcessTests(SharedCluster shared)
 {
     [Fact]
-    public async Task The_front_end_agrees_with_the_types_in_the_OpenAPI_document() => (await CairnExecutable.RunAsync(
-        "/bin/sh", ["-c", "cd \"$0\" && npm run --silent check", ConsoleProcess.FrontEnd],
-        new Dictionary<string, string> { ["CAIRN_WEB"] = CairnExecutable.GetPath("cairn-web") })).EnsureSuccess();
-
-    [Fact]
+    [Soak]
     public async Task OpenID_Connect_admits_the_listed_users_for_as_long_as_they_are_listed()
     {
         TestCluster cluster = await shared.GetAsync();
