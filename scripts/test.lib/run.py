@@ -142,7 +142,7 @@ def run_project(name, options):
                "--report-xunit-xml-filename", get_report(name).name]
     if name not in PROCESS_TESTS:
         command = LOW_PRIORITY + command
-    if filters != REGULAR_TESTS:
+    if filters and filters != REGULAR_TESTS:
         # A selection may match nothing in some of the projects.
         command += ["--ignore-exit-code", str(NO_TESTS_RAN)]
     return finish_project(execute(name, command + filters, directory))
@@ -165,7 +165,10 @@ def run_in_host(names, priority):
 
     unfinished = names[len(results):]
     if unfinished:
-        failure = Result(unfinished.pop(0), log, exit_code or 1, seconds=0, cpu_seconds=0)
+        name = unfinished.pop(0)
+        failure = Result(name, LOGS / f"{name}.log", exit_code or 1, seconds=0, cpu_seconds=0)
+        with failure.log.open("ab") as output:
+            output.write(log.read_bytes())
         print_result(failure)
         results.append(failure)
     if unfinished:
@@ -284,6 +287,8 @@ def main():
     problems = list(check_skips(tests))
     problems += [describe_failure(test) for test in tests if test.get("result") == "Fail"]
     problems += [f"{result.name} exited with code {result.exit_code}: see {result.log}" for result in results if result.exit_code != 0]
+    if is_complete_run(options):
+        problems += [f"{result.name} ran no tests" for result in results if result.name != NATIVE_BUILD and not result.tests]
     for problem in problems:
         print(f"FAILED: {problem}")
 
