@@ -4,7 +4,8 @@ using Cairn.Simulation.Mutants;
 // scripts/soak mutants: every injected bug must be detected.
 string root = Directory.GetCurrentDirectory();
 var names = new List<string>();
-ulong seed = 1;
+ulong? seed = null;
+bool recordsSeeds = false;
 long seeds = 5000;
 int threads = Environment.ProcessorCount;
 try
@@ -19,6 +20,9 @@ try
             case "--seeds":
                 seeds = long.Parse(args[++i], CultureInfo.InvariantCulture);
                 break;
+            case "--record":
+                recordsSeeds = true;
+                break;
             case "--threads":
                 threads = int.Parse(args[++i], CultureInfo.InvariantCulture);
                 break;
@@ -30,7 +34,7 @@ try
 }
 catch (Exception e) when (e is FormatException or IndexOutOfRangeException)
 {
-    Console.Error.WriteLine("usage: mutants [NAME...] [--seeds N] [--seed S] [--threads T]");
+    Console.Error.WriteLine("usage: mutants [NAME...] [--seeds N] [--seed S] [--threads T] [--record]");
     return 2;
 }
 
@@ -41,10 +45,16 @@ if (names.FirstOrDefault(n => !all.Any(p => p.Name.StartsWith(n, StringCompariso
     return 2;
 }
 
+var knownSeeds = new KnownSeeds(root);
 int hunted = 0, survived = 0;
 foreach (SourcePatch patch in all.Where(p => names.Count == 0 || names.Any(n => p.Name.StartsWith(n, StringComparison.Ordinal))))
 {
-    MutantSearch hunt = MutantSearch.Run(root, patch, seed, seeds, threads);
+    MutantSearch hunt = MutantSearch.Run(root, patch, seed ?? knownSeeds.GetFirstSeed(patch.Name), seeds, threads);
+    if (recordsSeeds && hunt.Found is not null)
+    {
+        knownSeeds.Record(patch.Name, hunt.Seed);
+    }
+
     hunted++;
     survived += hunt.Found is null ? 1 : 0;
     Console.WriteLine(hunt.Found is { } found
