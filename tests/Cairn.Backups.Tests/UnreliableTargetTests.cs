@@ -218,6 +218,19 @@ public sealed class UnreliableTargetTests : IDisposable
     }
 
     [Fact]
+    public async Task A_removal_that_cannot_free_space_reports_whether_the_backup_was_removed()
+    {
+        await CreateAsync(1, owner: 1);
+        await CreateAsync(2, owner: 2);
+        _store.Objects.TryRemove(Inventory, out _);
+
+        ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), "removed ");
+        ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(2, 9)), GetName(9));
+
+        await AssertRestorableAsync(2);
+    }
+
+    [Fact]
     public async Task An_inventory_that_was_started_from_a_listing_is_not_trusted()
     {
         await CreateBackupsOfAnIdleVolumeAsync();

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
+using System.Runtime.ExceptionServices;
 using System.Security.Cryptography;
 using System.Text;
 using Cairn.Backups.Format;
@@ -109,6 +110,7 @@ public sealed class BackupRepository : IDisposable
         // The same instance must remove and collect, because it remembers the removals that a full target could not record.
         Dictionary<string, BackupChain> chains = ids.Where(BackupChain.IsBackupId).Select(static id => id[..BackupChain.IdLength])
             .Distinct().ToDictionary(static id => id, GetChain);
+        BackupException? removalFailure = null;
         try
         {
             string[] ordered = [.. ids.Distinct().Order(StringComparer.Ordinal)];
@@ -122,10 +124,28 @@ public sealed class BackupRepository : IDisposable
                 await chains[id[..BackupChain.IdLength]].RemoveAsync(BackupChain.GetName(id), cancellationToken);
             }
         }
-        finally
+        catch (BackupException e)
+        {
+            removalFailure = e;
+        }
+
+        try
         {
             // Even if a backup does not exist, because an interrupted removal may have left its data.
             await ForEachChainAsync(chains.Values, chain => chain.CollectAsync(cancellationToken));
+        }
+        catch (BackupException e) when (removalFailure is null)
+        {
+            throw new BackupException(e.Code, $"removed {string.Join(", ", ids)}, but: {e.Message}", e);
+        }
+        catch (BackupException e)
+        {
+            throw new BackupException(removalFailure!.Code, $"{removalFailure.Message}; also, {e.Message}", removalFailure);
+        }
+
+        if (removalFailure is not null)
+        {
+            ExceptionDispatchInfo.Throw(removalFailure);
         }
     }
 

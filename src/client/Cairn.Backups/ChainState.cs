@@ -59,6 +59,7 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
     /// <summary>Returns the state after an adoption, whose inventory covers all data and omits the lost backups.</summary>
     public ChainState Adopt()
     {
+        // The user has confirmed that the lost backups are gone, so they count as removed by this process.
         ChainState remaining = this with { PendingTombstones = GetLostBackups() };
         Inventory inventory = remaining.GetNextInventory();
         inventory.Covered.Clear();
