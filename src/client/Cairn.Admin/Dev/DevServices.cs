@@ -46,6 +46,7 @@ internal static class DevServices
             [
                 $"export AWS_ACCESS_KEY_ID={key.AccessKey}", $"export AWS_SECRET_ACCESS_KEY={key.SecretKey}",
                 $"export AWS_ENDPOINT_URL=http://{GetAddress(cluster, S3)}", "export AWS_DEFAULT_REGION=us-east-1",
+                "export AWS_REGION=us-east-1",
             ],
             cancellationToken);
     }
