@@ -61,6 +61,42 @@ public sealed class HostileClientTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.Equal("OK", await SendAsync("PUT", part, null, $"x-amz-copy-source: {Name}/public"));
     }
 
+    [Theory]
+    [InlineData("x-amz-algorithm")]
+    [InlineData("x-amz-credential")]
+    [InlineData("x-amz-date")]
+    [InlineData("x-amz-expires")]
+    [InlineData("x-amz-signature")]
+    [InlineData("x-amz-signedheaders")]
+    public async Task Only_a_verified_signature_supplies_its_fields_to_a_policy(string field)
+    {
+        await PutAsync("k", "x");
+        await AllowAnyoneAsync(denied: $$"""
+            "Action": "s3:GetObject", "Condition": {"Null": {"s3:{{field}}": "true"} }
+            """);
+
+        Assert.Equal("AccessDenied", await SendAsync("GET", "k", null, $"{field}: 1"));
+
+        string url = await Client.GetPreSignedURLAsync(
+            new() { BucketName = Name, Key = "k", Protocol = Amazon.S3.Protocol.HTTP, Expires = DateTime.UtcNow.AddHours(1) });
+        Assert.Equal("x", await Anonymous.GetStringAsync(url));
+    }
+
+    [Fact]
+    public async Task A_policy_sees_the_metadata_that_a_copy_stores()
+    {
+        const string Red = "x-amz-meta-team: red";
+        await PutAsync("plain", "x");
+        await AllowAnyoneAsync(denied: """
+            "Action": "s3:PutObject", "Condition": {"StringNotEquals": {"s3:x-amz-meta-team": "red"}}
+            """);
+        string source = $"x-amz-copy-source: {Name}/plain";
+
+        Assert.Equal("AccessDenied", await SendAsync("PUT", "red", null, source, Red));
+        Assert.Equal("OK", await SendAsync("PUT", "red", null, source, Red, "x-amz-metadata-directive: REPLACE"));
+        Assert.Equal("OK", await SendAsync("PUT", "inherited", null, $"x-amz-copy-source: {Name}/red"));
+    }
+
     [Fact]
     public async Task A_completion_cannot_claim_an_encryption_that_the_upload_lacks()
     {

@@ -21,6 +21,11 @@ internal sealed class CopyApi(S3Call call, Bucket bucket, string key, ObjectReco
             call.NewTags = [.. source.Version.Tags];
         }
 
+        if (!replacesMetadata)
+        {
+            SupplyMetadataToPolicies(call, source.Version);
+        }
+
         ObjectRecord attributes = await ObjectAttributes.FromRequestAsync(call);
         string? algorithm = S3Checksum.ParseAlgorithm(call.Request["x-amz-checksum-algorithm"]);
         Require(
@@ -82,6 +87,21 @@ internal sealed class CopyApi(S3Call call, Bucket bucket, string key, ObjectReco
         "REPLACE" => true,
         _ => throw new S3Exception(InvalidArgument, $"{header} must be COPY or REPLACE."),
     };
+
+    /// <summary>Policies must see the metadata that the copy inherits, and not that of the request, which is discarded.</summary>
+    private static void SupplyMetadataToPolicies(S3Call call, ObjectRecord source)
+    {
+        string[] discarded = [.. call.Request.Headers.Keys.Where(ObjectAttributes.IsStoredHeader)];
+        foreach (string name in discarded)
+        {
+            call.Request.Headers.Remove(name);
+        }
+
+        foreach (Pair header in source.Headers)
+        {
+            call.PolicyValues[$"s3:{header.Name}"] = header.Value;
+        }
+    }
 
     /// <summary>Parses the name of the source, and supplies it to policies. This must precede every authorization.</summary>
     private static SourceName IdentifySource(S3Call call)

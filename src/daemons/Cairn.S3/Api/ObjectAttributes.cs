@@ -17,6 +17,9 @@ internal static class ObjectAttributes
     public static readonly string[] ContentHeaders =
         ["cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"];
 
+    public static bool IsStoredHeader(string name) =>
+        ContentHeaders.Contains(name) || name.HasPrefix(MetadataPrefix) || name == "x-amz-website-redirect-location";
+
     /// <summary>Authorizes the creation of an object, and returns the attributes that the request gives it.</summary>
     public static async Task<ObjectRecord> FromRequestAsync(S3Call call)
     {
@@ -109,8 +112,7 @@ internal static class ObjectAttributes
         List<Pair> headers =
         [
             .. from header in request.Headers
-               where ContentHeaders.Contains(header.Key) || header.Key.HasPrefix(MetadataPrefix)
-                   || header.Key == "x-amz-website-redirect-location"
+               where IsStoredHeader(header.Key)
                let value =
                    header.Key != "content-encoding" || !header.Value.Contains("aws-chunked", StringComparison.Ordinal) ? header.Value
                    : string.Join(

@@ -13,6 +13,7 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
     /// <summary>Longer documents and listings need a place among the few that may use megabytes of memory.</summary>
     private const int SmallDocumentBytes = 16 << 10;
 
+    private RequestSignature? _verifiedSignature;
     private ChunkSigner? _signer;
     private IDisposable? _reservation;
     private (string, AccessKeyRecord)? _accessKey;
@@ -66,6 +67,7 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
             UserRecord? user = key is null ? null : await view.FindUserAsync(key.User, Token);
             Require(user is not null, InvalidAccessKeyId, "The access key does not exist.");
             _signer = signature.Verify(key!.Secret);
+            _verifiedSignature = signature;
             Require(!user.IsSuspended, UserSuspended, "The user is suspended.");
             (User, _accessKey) = (user.Name, (signature.AccessKey, key));
             Bucket?.AccessKey = _accessKey;
@@ -307,6 +309,10 @@ internal sealed class S3Call(HttpContext http, S3Request request, S3Gateway gate
             "aws:sourceip" => S3Gateway.GetClientAddress(http),
             "aws:useragent" => request["user-agent"],
             "aws:userid" or "aws:username" => User,
+
+            // Anyone can send headers with these names.
+            "s3:x-amz-algorithm" or "s3:x-amz-credential" or "s3:x-amz-date" or "s3:x-amz-expires" or "s3:x-amz-signature"
+                or "s3:x-amz-signedheaders" => _verifiedSignature?.PolicyValues.GetValueOrDefault(name),
 
             // A listing supplies these itself. Other requests are authorized as ListBucket too, but ignore the parameters.
             "s3:delimiter" or "s3:max-keys" or "s3:prefix" => null,

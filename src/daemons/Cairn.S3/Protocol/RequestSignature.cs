@@ -10,6 +10,9 @@ internal abstract class RequestSignature(string accessKey)
 
     public string AccessKey => accessKey;
 
+    /// <summary>The x-amz-* fields that this signature consists of, by condition key. A request may carry others, unverified.</summary>
+    public Dictionary<string, string> PolicyValues { get; } = [];
+
     /// <summary>Parses the signature, and checks everything that does not need the secret key.</summary>
     /// <returns>Null if the request is anonymous.</returns>
     public static RequestSignature? Parse(S3Request request, long nowMs) =>

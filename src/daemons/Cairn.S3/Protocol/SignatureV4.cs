@@ -13,6 +13,8 @@ internal sealed class SignatureV4 : RequestSignature
 
     private const long MaxLifetimeSeconds = 7 * 86_400;
 
+    private static readonly string[] QueryFields = ["Algorithm", "Credential", "Date", "Expires", "Signature", "SignedHeaders"];
+
     private readonly string[] _scope;
     private readonly string _time;
     private readonly string _signature;
@@ -41,7 +43,13 @@ internal sealed class SignatureV4 : RequestSignature
             nowMs);
         string payload = request["x-amz-content-sha256"]
             ?? throw new S3Exception(InvalidRequest, "The header x-amz-content-sha256 is missing.");
-        return Create(request, GetField("Credential="), time, GetField("SignedHeaders="), GetField("Signature="), payload);
+        SignatureV4 result = Create(request, GetField("Credential="), time, GetField("SignedHeaders="), GetField("Signature="), payload);
+        if (request["x-amz-date"] is { } signedDate)
+        {
+            result.PolicyValues["s3:x-amz-date"] = signedDate;
+        }
+
+        return result;
     }
 
     public static SignatureV4 FromQuery(S3Request request, long nowMs)
@@ -55,13 +63,25 @@ internal sealed class SignatureV4 : RequestSignature
         Require(time <= nowMs + MaxSkewMs, AccessDenied, "The request is not valid yet.");
         Require(nowMs < time + (lifetime * 1000), AccessDenied, "The request has expired.");
         string payload = request.GetQuery("X-Amz-Content-Sha256") ?? UnsignedPayload;
-        return Create(request, Get("Credential"), time.Value, Get("SignedHeaders"), Get("Signature"), payload);
+        SignatureV4 result = Create(request, Get("Credential"), time.Value, Get("SignedHeaders"), Get("Signature"), payload);
+        foreach (string name in QueryFields)
+        {
+            result.PolicyValues[$"s3:x-amz-{name.ToLowerInvariant()}"] = Get(name);
+        }
+
+        return result;
     }
 
-    public static SignatureV4 FromForm(string credential, string date, string signature, string policy) => new(
-        credential.Split('/'), TryParseIsoTime(date) ?? throw new S3Exception(InvalidArgument, "The field x-amz-date is invalid."),
-        signature,
-        _ => [policy]);
+    public static SignatureV4 FromForm(string credential, string date, string signature, string policy)
+    {
+        long time = TryParseIsoTime(date) ?? throw new S3Exception(InvalidArgument, "The field x-amz-date is invalid.");
+        SignatureV4 result = new(credential.Split('/'), time, signature, _ => [policy]);
+        result.PolicyValues["s3:x-amz-algorithm"] = Algorithm;
+        result.PolicyValues["s3:x-amz-credential"] = credential;
+        result.PolicyValues["s3:x-amz-date"] = date;
+        result.PolicyValues["s3:x-amz-signature"] = signature;
+        return result;
+    }
 
     public static string Sign(byte[] key, string text) => Convert.ToHexStringLower(HMACSHA256.HashData(key, Encoding.UTF8.GetBytes(text)));
 
