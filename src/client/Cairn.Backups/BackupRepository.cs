@@ -138,9 +138,9 @@ public sealed class BackupRepository : IDisposable
         {
             throw new BackupException(e.Code, $"removed {string.Join(", ", ids)}, but: {e.Message}", e);
         }
-        catch (BackupException e)
+        catch (BackupException e) when (e.Message != removalFailure!.Message)
         {
-            throw new BackupException(removalFailure!.Code, $"{removalFailure.Message}; also, {e.Message}", removalFailure);
+            throw new BackupException(removalFailure.Code, $"{removalFailure.Message}; also, {e.Message}", removalFailure);
         }
 
         if (removalFailure is not null)
