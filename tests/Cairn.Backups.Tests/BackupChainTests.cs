@@ -133,7 +133,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         await WriteAsync(writes: 1);
         await BackUpAsync();
         BackupInfo[] backups = await CheckAsync();
-        KeyValuePair<string, byte[]>[] needed = [.. _objects.Where(static o => Path.GetFileName(o.Key) != "inventory")];
+        KeyValuePair<string, byte[]>[] needed = [.. _objects.Where(static o => !IsBookkeeping(o.Key))];
         foreach (((string path, byte[] original), bool isMissing) in needed.SelectMany(o => new[] { (o, true), (o, false) }))
         {
             _objects[path] = [.. original[..^20], (byte)~original[^20], .. original[^19..]];
@@ -198,6 +198,42 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         }
 
         Assert.Equal(3, (await CheckAsync()).Length);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_backup_without_an_inventory_is_full_unless_the_earlier_ones_are_adopted(bool isAdopted)
+    {
+        await WriteAsync(writes: 1);
+        await BackUpAsync();
+        _objects.TryRemove($"backups/{_volume.Id[..BackupChain.IdLength]}/inventory", out _);
+        if (isAdopted)
+        {
+            BackupAdoption shown = await Open().PlanAdoptionAsync();
+            await Open().AdoptAsync(shown.Code);
+        }
+
+        BackupResult result = Assert.Single(await BackUpAsync());
+
+        Assert.Equal(!isAdopted, result.IsFull);
+        Assert.Equal(2, (await CheckAsync()).Length);
+    }
+
+    [Fact]
+    public async Task A_backup_does_not_build_on_deleted_data_after_all_records_are_rolled_back()
+    {
+        await WriteAsync(writes: 1);
+        BackupResult removed = Assert.Single(await BackUpAsync());
+        KeyValuePair<string, byte[]>[] records = [.. _objects.Where(static o => o.Key.StartsWith("backups/", StringComparison.Ordinal))];
+        await Open().RemoveAsync([removed.Backup.Id]);
+        _objects.Clear();
+        foreach ((string path, byte[] content) in records)
+        {
+            _objects[path] = content;
+        }
+
+        ErrorAssert.Is(ErrorCode.DataCorrupt, await Assert.ThrowsAsync<BackupException>(() => BackUpAsync()), "--full");
     }
 
     [Fact]
@@ -306,6 +342,9 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         await CheckAsync();
     }
 
+    private static bool IsBookkeeping(string path) =>
+        Path.GetFileName(path) is "inventory" or "finished" || Path.GetExtension(path) == ".removed";
+
     private BackupRepository Open(Func<int, Task>? before = null) =>
         new(new MemoryBackupStore(_objects) { BeforeRequest = before ?? (static _ => Task.CompletedTask) }, new(new byte[32]));
 
@@ -384,7 +423,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
             }
         }
 
-        int stored = _objects.Keys.Count(static path => Path.GetFileName(path) != "inventory" && Path.GetExtension(path) != ".removed");
+        int stored = _objects.Keys.Count(static path => !IsBookkeeping(path));
         Assert.Equal((2 * backups.Length) + needed.Count, stored);
     }
 }

@@ -7,12 +7,15 @@ namespace Cairn.Backups.Tests;
 /// <summary>Creates, removes and prunes backups at random, while the target hides arbitrary files from listings, reads or both.</summary>
 public sealed class HiddenFileTests
 {
-    [Fact]
-    public async Task Every_backup_that_was_completed_and_not_removed_is_restored_when_the_files_reappear()
+    /// <param name="movesFiles">Whether records and inventories are instead moved away, and later moved back over newer ones.</param>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Every_backup_that_was_completed_and_not_removed_is_restored_when_the_files_reappear(bool movesFiles)
     {
         for (int seed = 0; seed < 100; seed++)
         {
-            using History history = new(seed);
+            using History history = new(seed, movesFiles);
             Exception? failure = await Record.ExceptionAsync(history.RunAsync);
             Assert.True(failure is null, $"seed {seed}: {failure}");
         }
@@ -22,6 +25,7 @@ public sealed class HiddenFileTests
     private sealed class History : IDisposable
     {
         private const string ChainId = "0123456789abcdef";
+        private const string Inventory = $"backups/{ChainId}/inventory";
         private const string Policy = "policy";
         private const int Retained = 2;
         private const int Blocks = 2;
@@ -30,6 +34,10 @@ public sealed class HiddenFileTests
         private readonly UnreliableStore _store = new();
         private readonly BackupRepository _repository;
         private readonly Random _random;
+        private readonly bool _movesFiles;
+
+        /// <summary>The groups of files that will be moved back.</summary>
+        private readonly List<Dictionary<string, byte[]>> _moved = [];
 
         /// <summary>For each backup, the step that wrote each block.</summary>
         private readonly Dictionary<string, int[]> _contents = [];
@@ -37,8 +45,12 @@ public sealed class HiddenFileTests
         /// <summary>The backups that must be restorable, oldest first.</summary>
         private readonly List<BackupInfo> _kept = [];
 
-        public History(int seed)
+        /// <summary>The backups that were removed or have expired.</summary>
+        private readonly List<BackupInfo> _givenUp = [];
+
+        public History(int seed, bool movesFiles)
         {
+            _movesFiles = movesFiles;
             _random = new Random(seed);
             _repository = new BackupRepository(_store, new BackupObjectCodec(null));
         }
@@ -52,27 +64,35 @@ public sealed class HiddenFileTests
             int stepsOfRelease01 = _random.Next(2) * 3;
             for (int step = 1; step <= stepsOfRelease01; step++)
             {
-                await CreateAsync(step);
-                _store.Objects.TryRemove($"backups/{ChainId}/inventory", out _);
+                await CreateAsync(step, canMoveFiles: false);
             }
 
+            _store.MoveAway("inventory|finished");
             int steps = _random.Next(stepsOfRelease01, MaxSteps) + 1;
             for (int step = stepsOfRelease01 + 1; step <= steps; step++)
             {
-                Hide(percent: _random.GetItems([0, 0, 10, 50, 75, 100], 1)[0]);
+                Disturb();
                 Exception? failure = await Record.ExceptionAsync(() => RunStepAsync(step));
                 Assert.True(failure is null or BackupException, $"{failure}");
             }
 
             Hide(percent: 0);
+            while (_moved.Count > 0)
+            {
+                MoveBack();
+            }
+
             foreach (BackupInfo backup in _kept)
             {
                 await AssertRestoredAsync(backup.Id);
-                await AssertSurvivesAloneAsync(backup, hidden: backup.Name);
+
+                // With an older inventory, the data directory is the last trace of a backup, so it must stay visible.
+                await AssertSurvivesAloneAsync(backup, hidden: _movesFiles ? $"{backup.Name}." : backup.Name);
                 await AssertSurvivesAloneAsync(backup, hidden: backup.Name + ChainState.Manifest);
             }
 
             // No history keeps the space from being freed in the end.
+            _kept.Clear();
             string[] ids = await _repository.ListAsync().Select(static backup => backup.Id).ToArrayAsync();
             Exception? refusal = await Record.ExceptionAsync(() => _repository.RemoveAsync(ids));
             if (refusal is not null)
@@ -91,11 +111,67 @@ public sealed class HiddenFileTests
 
         private Task RunStepAsync(int step) => _random.Next(12) switch
         {
-            < 6 => CreateAsync(step),
+            < 6 => CreateAsync(step, _movesFiles),
             < 9 => RemoveAsync(),
             < 11 => PruneAsync(),
             _ => AdoptAsync(),
         };
+
+        private void Disturb()
+        {
+            if (!_movesFiles)
+            {
+                Hide(percent: _random.GetItems([0, 0, 10, 50, 75, 100], 1)[0]);
+                return;
+            }
+
+            switch (_random.Next(8))
+            {
+                case 0:
+                    DropManifestsThatOnlyTheInventoryContradicts();
+                    _moved.Add(_store.MoveAway(Inventory));
+                    break;
+                case 1:
+                    _moved.Add(_store.Objects.Where(static file => file.Key == Inventory).ToDictionary());
+                    break;
+                case 2 or 3 when _kept.Count > 0:
+                    string name = _kept[_random.Next(_kept.Count)].Name;
+                    string records = _random.Next(2) == 0 ? "manifest" : "start|manifest";
+                    _moved.Add(_store.MoveAway($@"{name}\.({records})"));
+                    break;
+                case > 3 when _moved.Count > 0:
+                    MoveBack();
+                    break;
+                default:
+                    break;
+            }
+        }
+
+        private void MoveBack()
+        {
+            Dictionary<string, byte[]> files = _moved[_random.Next(_moved.Count)];
+            if (files.ContainsKey(Inventory))
+            {
+                DropManifestsThatOnlyTheInventoryContradicts();
+            }
+
+            _store.MoveBack(files);
+            _moved.Remove(files);
+        }
+
+        /// <summary>Stays within the guide's limits: if a removed backup's records return, some trace of its removal is visible.</summary>
+        private void DropManifestsThatOnlyTheInventoryContradicts()
+        {
+            IEnumerable<string> givenUp = _givenUp.Select(static backup => $"backups/{ChainId}/{backup.Name}");
+            foreach (string prefix in givenUp.Where(path => !_store.Objects.ContainsKey(path + ChainState.Tombstone)))
+            {
+                _store.Objects.TryRemove(prefix + ChainState.Manifest, out _);
+                foreach (Dictionary<string, byte[]> files in _moved)
+                {
+                    files.Remove(prefix + ChainState.Manifest);
+                }
+            }
+        }
 
         private void Hide(int percent)
         {
@@ -114,7 +190,7 @@ public sealed class HiddenFileTests
         }
 
         /// <summary>Takes the steps of a backup without a cluster, and is sometimes interrupted before the manifest.</summary>
-        private async Task CreateAsync(int step)
+        private async Task CreateAsync(int step, bool canMoveFiles)
         {
             BackupInfo[] backups = await Chain.ListAsync(default);
             foreach (BackupInfo abandoned in backups.Where(static backup => backup.IsUnfinished))
@@ -122,7 +198,7 @@ public sealed class HiddenFileTests
                 await Chain.RemoveAsync(abandoned.Name, default);
             }
 
-            string parent = backups.LastOrDefault(static backup => backup.IsComplete)?.Name ?? "";
+            string parent = backups.LastOrDefault(static backup => backup.CanBeParent)?.Name ?? "";
             StartRecord start = new()
             {
                 Size = Blocks * SegmentMap.BlockBytes,
@@ -132,6 +208,11 @@ public sealed class HiddenFileTests
             };
             (BackupInfo created, _) = await Chain.StartAsync(GetName(step), start, default);
             IEnumerable<SegmentObjects> segments = await WriteDataAsync(step, parent);
+            if (canMoveFiles)
+            {
+                Disturb();
+            }
+
             if (_random.Next(6) == 0)
             {
                 return;
@@ -180,6 +261,7 @@ public sealed class HiddenFileTests
             BackupInfo victim = _kept[_random.Next(_kept.Count)];
             await _repository.GetAsync(victim.Id);
             _kept.Remove(victim);
+            _givenUp.Add(victim);
             await _repository.RemoveAsync([victim.Id]);
         }
 
@@ -187,6 +269,7 @@ public sealed class HiddenFileTests
         {
             BackupInfo[] expired = [.. _kept.Where(static backup => backup.Policy == Policy).SkipLast(Retained)];
             _kept.RemoveAll(expired.Contains);
+            _givenUp.AddRange(expired);
 
             // Pruning does not use the cluster.
             VolumeBackup backup = new(Chain, pool: null!, volume: null!, "target", pace: null!);
@@ -198,7 +281,9 @@ public sealed class HiddenFileTests
         {
             BackupAdoption shown = await _repository.PlanAdoptionAsync();
             IEnumerable<string> starts = _store.Objects.Keys.Where(static path => Path.GetExtension(path) == ChainState.Start);
-            if (starts.All(path => shown.Backups.Any(backup => backup.Name == Path.GetFileNameWithoutExtension(path))))
+            IEnumerable<string> started = starts.Select(static path => Path.GetFileNameWithoutExtension(path));
+            IEnumerable<string> expected = started.Union(_kept.Select(static backup => backup.Name));
+            if (expected.All(name => shown.Backups.Any(backup => backup.Name == name)))
             {
                 await _repository.AdoptAsync(shown.Code);
             }

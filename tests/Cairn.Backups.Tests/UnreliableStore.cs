@@ -58,6 +58,27 @@ internal sealed class UnreliableStore : IBackupStore
         return Task.FromResult(names.Distinct().Order(StringComparer.Ordinal).ToList());
     }
 
+    /// <summary>Takes the objects whose paths match a pattern out of the target.</summary>
+    public Dictionary<string, byte[]> MoveAway(string pattern)
+    {
+        Dictionary<string, byte[]> moved = Objects.Where(file => Regex.IsMatch(file.Key, pattern)).ToDictionary();
+        foreach (string path in moved.Keys)
+        {
+            Objects.TryRemove(path, out _);
+        }
+
+        return moved;
+    }
+
+    /// <summary>Puts objects back, even over newer ones.</summary>
+    public void MoveBack(Dictionary<string, byte[]> moved)
+    {
+        foreach ((string path, byte[] content) in moved)
+        {
+            Objects[path] = content;
+        }
+    }
+
     public void Dispose()
     {
         // Nothing stays open.

@@ -80,7 +80,7 @@ public sealed class UnreliableTargetTests : IDisposable
                 break;
             }
 
-            Assert.Equal("killed", kill.Message);
+            Assert.Matches("^(removed .*, but: )?killed$", kill.Message);
         }
     }
 
@@ -147,7 +147,7 @@ public sealed class UnreliableTargetTests : IDisposable
     {
         await CreateBackupsOfAnIdleVolumeAsync();
         await CreateAsync(4, owner: 4);
-        _store.Objects.TryRemove(Inventory, out _);
+        _store.MoveAway("inventory|finished");
         _store.Unlisted = hidden;
 
         await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1));
@@ -211,7 +211,7 @@ public sealed class UnreliableTargetTests : IDisposable
         ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), Inventory);
 
         await AssertRestorableAsync(2);
-        await CreateAsync(3, owner: 2);
+        await CreateAsync(3, owner: 3);
         await AdoptAsync();
         await RemoveAsync(2, 3);
         AssertAllRemoved();
@@ -422,6 +422,85 @@ public sealed class UnreliableTargetTests : IDisposable
         Assert.Equal(2, ListData().Length);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_removed_backup_whose_records_return_is_neither_complete_nor_a_parent(bool isTombstoneCollected)
+    {
+        await CreateAsync(1, owner: 1);
+        Dictionary<string, byte[]> records = _store.MoveAway("^backups/.*/00000001-");
+        await RemoveAsync(1);
+        if (isTombstoneCollected)
+        {
+            await CreateAsync(3, owner: 3);
+            await Chain.CollectAsync(default);
+            Assert.DoesNotContain(_store.Objects.Keys, static path => Path.GetExtension(path) == ".removed");
+        }
+
+        _store.MoveBack(records);
+        await CreateAsync(4, owner: 4);
+        _store.Objects[$"data/{ChainId}/{GetName(9)}/0.0"] = [];
+        await AdoptAsync();
+
+        BackupInfo removed = await _repository.GetAsync($"{ChainId}-{GetName(1)}");
+        Assert.False(removed.IsComplete);
+        Assert.False(removed.CanBeParent);
+        ErrorAssert.Is(ErrorCode.ConcurrentChange, await Assert.ThrowsAsync<BackupException>(() => CreateAsync(2, owner: 1)));
+    }
+
+    [Fact]
+    public async Task An_increment_does_not_start_if_the_inventory_has_disappeared_since_its_parent_was_chosen()
+    {
+        await CreateAsync(1, owner: 1);
+        _store.MoveAway(Inventory);
+
+        ErrorAssert.Is(ErrorCode.ConcurrentChange, await Assert.ThrowsAsync<BackupException>(() => CreateAsync(2, owner: 1)));
+
+        Assert.DoesNotContain(Inventory, _store.Objects.Keys);
+    }
+
+    [Fact]
+    public async Task A_backup_fails_if_the_inventory_disappears_while_it_runs()
+    {
+        await Chain.StartAsync(GetName(1), new StartRecord(), default);
+        _store.MoveAway(Inventory);
+        await Chain.WriteManifestAsync(GetName(1), [], default);
+
+        ErrorAssert.Is(ErrorCode.ConcurrentChange, await Assert.ThrowsAsync<BackupException>(() => Chain.FinishAsync(GetName(1), default)));
+
+        Assert.Empty(await Chain.ListAsync(default));
+    }
+
+    [Fact]
+    public async Task An_increment_without_changes_survives_an_older_inventory_while_its_records_are_missing()
+    {
+        await CreateAsync(1, owner: 1);
+        byte[] outdated = _store.Objects[Inventory];
+        await CreateAsync(2, owner: 1);
+        _store.Objects[Inventory] = outdated;
+        Dictionary<string, byte[]> records = _store.MoveAway("^backups/.*/00000002-");
+
+        ErrorAssert.Is(ErrorCode.NotFound, await Assert.ThrowsAsync<BackupException>(() => RemoveAsync(1)), GetName(2));
+
+        _store.MoveBack(records);
+        await AssertRestorableAsync(2);
+    }
+
+    [Fact]
+    public async Task An_older_inventory_does_not_make_a_backup_without_its_manifest_unfinished()
+    {
+        await Chain.StartAsync(GetName(1), new StartRecord(), default);
+        byte[] outdated = _store.Objects[Inventory];
+        await Chain.WriteManifestAsync(GetName(1), [], default);
+        await Chain.FinishAsync(GetName(1), default);
+        _store.Objects[Inventory] = outdated;
+        _store.MoveAway("manifest");
+
+        BackupInfo backup = Assert.Single(await Chain.ListAsync(default));
+
+        Assert.False(backup.IsUnfinished);
+    }
+
     [Fact]
     public async Task Tombstones_do_not_accumulate()
     {
@@ -500,7 +579,12 @@ public sealed class UnreliableTargetTests : IDisposable
         await CreateAsync(3, owner: 2);
     }
 
-    private string[] ListData() => [.. _store.Objects.Keys.Where(static path => path.StartsWith("data/", StringComparison.Ordinal))];
+    private string[] ListData() =>
+    [
+        .. _store.Objects.Keys
+            .Where(static path => path.StartsWith("data/", StringComparison.Ordinal))
+            .Where(static path => Path.GetFileName(path) != "finished"),
+    ];
 
     private void AssertAllRemoved() => Assert.All(_store.Objects.Keys, static path => Assert.Matches("(inventory|removed)$", path));
 

@@ -59,6 +59,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public async Task<BackupInfo[]> ListAsync(ChainState state, CancellationToken token)
     {
         string[] names = state.GetBackups();
+        HashSet<string> removed = state.GetRemoved();
+        HashSet<string> usable = state.GetProtected();
         BackupInfo?[] backups = new BackupInfo?[names.Length];
         await Parallel.ForAsync(0, backups.Length, InParallel(token), async (i, limit) =>
         {
@@ -67,10 +69,12 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             bool hasBothRecords = isStarted && state.Has(name + End);
 
             // While the inventory calls it unfinished, the next backup would remove it if the target hid its manifest.
-            bool isComplete = hasBothRecords && !state.Inventory.Unfinished.ContainsKey(name);
+            bool isComplete = hasBothRecords && !state.Inventory.Unfinished.ContainsKey(name) && !removed.Contains(name);
             BackupInfo backup = new($"{id}-{name}", isComplete)
             {
-                IsStarted = isStarted,
+                Damage = removed.Contains(name) ? "it was removed, but still has records; repeat 'cairn backup rm'" : "",
+                CanBeParent = hasBothRecords && usable.Contains(name),
+                CanBeResumed = isStarted && state.IsUnfinished(name) && usable.Contains(name),
                 HasBothRecords = hasBothRecords,
                 IsUnfinished = state.IsUnfinished(name),
             };
@@ -91,9 +95,22 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         await store.ReadAsync($"{Records}/{name}{Start}", token) is not null;
 
     /// <summary>Enters a backup in the inventory as unfinished, and writes its start record.</summary>
-    public async Task<(BackupInfo Backup, int Bytes)> StartAsync(string name, StartRecord record, CancellationToken token)
+    public Task<(BackupInfo Backup, int Bytes)> StartAsync(string name, StartRecord record, CancellationToken token) =>
+        StartAsync(name, record, resumed: "", token);
+
+    /// <param name="resumed">The name of the attempt that the backup continues, or an empty string.</param>
+    public async Task<(BackupInfo Backup, int Bytes)> StartAsync(string name, StartRecord record, string resumed, CancellationToken token)
     {
         ChainState state = await ReadStateAsync(token);
+        string[] sources = [record.Parent, resumed];
+        string? unusable = sources.Except(state.GetProtected()).FirstOrDefault(static source => source != "");
+        if (unusable is not null)
+        {
+            throw new BackupException(
+                ErrorCode.ConcurrentChange,
+                $"cannot build on backup {id}-{unusable}: it was removed, or {InventoryPath} was lost or replaced; try again");
+        }
+
         Inventory inventory = state.GetNextInventory();
         inventory.Backups.Add(name);
         inventory.Covered.Add(name);
@@ -107,9 +124,19 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     }
 
     /// <summary>Records that a backup has its manifest, so that it is never taken for an interrupted one.</summary>
+    /// <exception cref="BackupException">The inventory no longer protects the backup, which has therefore been removed.</exception>
     public async Task<int> FinishAsync(string name, CancellationToken token)
     {
         ChainState state = await ReadStateAsync(token);
+        if (!state.GetProtected().Contains(name))
+        {
+            await RemoveAsync(name, token);
+            throw new BackupException(
+                ErrorCode.ConcurrentChange,
+                $"backup {id}-{name} was removed while it ran, or {InventoryPath} was lost or replaced; check the target, and try again");
+        }
+
+        await store.WriteAsync(GetMarkerPath(name), ArraySegment<byte>.Empty, token);
 
         // Killed writers leave these files. If a writer is still running, its write fails and changes nothing.
         foreach (string file in state.Listed.Where(static file => TemporaryPattern().IsMatch(file)))
@@ -128,7 +155,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     {
         ChainState adopted = confirmed.Adopt();
         ChainReferences references = await ReadReferencesAsync(adopted, token);
-        List<DataFile> stored = await ListStoredAsync(adopted, references, token);
+        List<DataFile> stored = await ListStoredAsync(adopted.Owners, references, token);
         await RequireUnchangedAsync(confirmed, token);
         CollectionPlan plan = CollectionPlan.Create(adopted, references, stored);
 
@@ -157,6 +184,16 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         // A removal writes the tombstone before it deletes the start record, so they are read in the opposite order.
         IEnumerable<string> tombstones = backups.Where(name => !state.Has(name + Start)).Select(static name => name + Tombstone);
         state.Unlisted.UnionWith(await FindExistingAsync([.. tombstones.Except(listed)], token));
+
+        foreach (string name in backups.Where(state.IsUnfinished))
+        {
+            byte[]? marker = await store.ReadAsync(GetMarkerPath(name), token);
+            if (marker is not null)
+            {
+                state.Marked.Add(name);
+            }
+        }
+
         return state;
     }
 
@@ -177,6 +214,28 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public async Task<IEnumerable<SegmentObjects>> ReadManifestAsync(string name, CancellationToken token) =>
         SegmentObjects.Decode(await ReadAsync($"{Records}/{name}{End}", Manifest.Parser, SegmentObjects.IsValid, token));
 
+    /// <summary>Reads a manifest to build on. A backup without a marker may have been removed, so its objects are checked first.</summary>
+    public async Task<IEnumerable<SegmentObjects>> ReadParentManifestAsync(string name, CancellationToken token)
+    {
+        SegmentObjects[] segments = [.. await ReadManifestAsync(name, token)];
+        byte[]? marker = await store.ReadAsync(GetMarkerPath(name), token);
+        if (marker is not null)
+        {
+            return segments;
+        }
+
+        ChainReferences references = new();
+        references.AddManifest(name, segments);
+        List<DataFile> stored = await ListStoredAsync(owners: [], references, token);
+        DataFile? missing = references.Needed.Except(stored).FirstOrDefault();
+        if (missing is not null)
+        {
+            throw CreateDamage($"{GetDataDirectory(missing.Owner)}/{missing.Name}", "is missing");
+        }
+
+        return segments;
+    }
+
     /// <param name="size">The size of the volume, which the index must not exceed.</param>
     public Task<SegmentIndex> ReadIndexAsync(string owner, long segment, long size, CancellationToken token) => ReadAsync(
         GetDataPath(owner, segment, "index"), SegmentIndex.Parser,
@@ -188,7 +247,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         return await ReadAsync(path, bytes, token) is var data && data.Length == bytes ? data : throw CreateDamage(path, "is corrupt");
     }
 
-    /// <summary>Lists the names of the indexes and packs that a backup has written.</summary>
+    /// <summary>Lists the names of the files in a backup's data directory.</summary>
     public Task<List<string>> ListDataAsync(string name, CancellationToken token) => store.ListAsync(GetDataDirectory(name), token);
 
     /// <summary>Removes a backup, but not its data. If this is interrupted, the start record still shows when it expires.</summary>
@@ -257,7 +316,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         {
             ChainState state = await ReadStateAsync(token);
             ChainReferences references = await ReadReferencesAsync(state, token);
-            List<DataFile> stored = await ListStoredAsync(state, references, token);
+            List<DataFile> stored = await ListStoredAsync(state.Owners, references, token);
 
             // Reading is not atomic, so a single pass could miss both a backup that is being removed and its new successor.
             ChainState after = await ReadStateAsync(token);
@@ -279,16 +338,23 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
 
     private async Task DeleteGarbageAsync(IEnumerable<DataFile> garbage, CancellationToken token)
     {
-        foreach (IGrouping<string, DataFile> files in garbage.GroupBy(static file => file.Owner))
+        // The markers go first, because a new backup takes its parent's marker as a sign that the parent's data has not been collected.
+        ILookup<bool, DataFile> byKind = garbage.ToLookup(static file => file.Name == ChainState.Marker);
+        foreach (DataFile marker in byKind[true])
+        {
+            await store.DeleteAsync(GetMarkerPath(marker.Owner), token);
+        }
+
+        foreach (IGrouping<string, DataFile> files in byKind[false].GroupBy(static file => file.Owner))
         {
             await DeleteDataAsync(files.Key, files.Select(static file => file.Name), token);
         }
     }
 
-    private async Task<List<DataFile>> ListStoredAsync(ChainState state, ChainReferences references, CancellationToken token)
+    private async Task<List<DataFile>> ListStoredAsync(string[] owners, ChainReferences references, CancellationToken token)
     {
         List<DataFile> stored = [];
-        foreach (string owner in state.Owners.Union(references.Needed.Select(static file => file.Owner)))
+        foreach (string owner in owners.Union(references.Needed.Select(static file => file.Owner)))
         {
             List<string> files = await ListDataAsync(owner, token);
             stored.AddRange(files.Where(static file => DataPattern().IsMatch(file)).Select(file => new DataFile(owner, file)));
@@ -371,6 +437,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     private string GetDataDirectory(string owner) =>
         IsBackupId($"{id}-{owner}") ? $"data/{id}/{owner}" : throw CreateDamage(Records, "refers to an invalid name");
 
+    private string GetMarkerPath(string name) => $"{GetDataDirectory(name)}/{ChainState.Marker}";
+
     private string GetDataPath(string owner, long segment, string suffix) => $"{GetDataDirectory(owner)}/{segment}.{suffix}";
 
     private Task<int> WriteAsync(string path, byte[] content, CancellationToken token) => content.Length <= MaxManifestBytes
@@ -405,7 +473,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     [GeneratedRegex(@"^[0-9a-f]{16}-[0-9]{8}-[0-9a-f]{8}\z")]
     private static partial Regex IdPattern();
 
-    [GeneratedRegex(@"^[0-9]+\.(index|[0-9]+)(\.partial)?\z")]
+    [GeneratedRegex(@"^(finished|[0-9]+\.(index|[0-9]+))(\.partial)?\z")]
     private static partial Regex DataPattern();
 
     [GeneratedRegex(@"^(inventory|[0-9a-f-]+\.removed)\.[0-9a-f]{32}\.partial\z")]

@@ -20,13 +20,16 @@ public sealed record BackupInfo(string Id, bool IsComplete)
     /// <summary>The policy that created it and will remove it, or an empty string.</summary>
     public string Policy => Record?.Policy ?? "";
 
-    /// <summary>Why its start record cannot be read, or an empty string.</summary>
+    /// <summary>Why its records cannot be used, or an empty string.</summary>
     public string Damage { get; init; } = "";
 
     internal StartRecord? Record { get; init; }
 
-    /// <summary>Whether the target has shown its start record.</summary>
-    internal bool IsStarted { get; init; }
+    /// <summary>Whether a new backup may build on it, provided that the volume still has its snapshot.</summary>
+    internal bool CanBeParent { get; init; }
+
+    /// <summary>Whether a new backup may continue it, provided that its snapshot and its parent are still usable.</summary>
+    internal bool CanBeResumed { get; init; }
 
     /// <summary>Whether the target has shown its start record and its manifest. A restore does not depend on the inventory.</summary>
     internal bool HasBothRecords { get; init; }
@@ -38,7 +41,7 @@ public sealed record BackupInfo(string Id, bool IsComplete)
 }
 
 /// <summary>A backup that has just been completed.</summary>
-/// <param name="IsFull">Whether all data was read, because no earlier backup's snapshot was available or this was requested.</param>
+/// <param name="IsFull">Whether all data was read, because there was no earlier backup to build on or this was requested.</param>
 /// <param name="IsResumed">Whether it continued an interrupted backup, and so has that backup's snapshot.</param>
 /// <param name="ReadBytes">The data that this run read from the volume.</param>
 /// <param name="StoredBytes">What this run wrote to the target, after compression and including metadata.</param>

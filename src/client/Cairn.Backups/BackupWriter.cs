@@ -23,7 +23,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
     {
         Dictionary<long, SegmentObjects> adopted = await FindFinishedSegmentsAsync(interrupted, token);
         record.Resumes.AddRange(adopted.Values.Select(static segment => segment.Owner).Distinct());
-        (BackupInfo backup, _storedBytes) = await chain.StartAsync(name, record, token);
+        (BackupInfo backup, _storedBytes) = await chain.StartAsync(name, record, interrupted?.Name ?? "", token);
         foreach (SegmentObjects segment in (await ReadParentAsync(name, interrupted, token)).Concat(adopted.Values))
         {
             _segments[segment.Number] = segment;
@@ -65,7 +65,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
 
         try
         {
-            return parent is null ? [] : await chain.ReadManifestAsync(parent.Name, token);
+            return parent is null ? [] : await chain.ReadParentManifestAsync(parent.Name, token);
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {

@@ -5,6 +5,10 @@ namespace Cairn.Backups;
 /// A backup enters the inventory before it uses any data, and leaves it only with a tombstone or by a confirmed adoption. So the inventory
 /// that a backup has entered names every backup that can need its data: it <i>covers</i> that data. A writer that cannot read the inventory
 /// starts a new one, which covers nothing older. Hiding a file can therefore keep space from being freed, but cannot make data look unused.
+/// <para>
+/// An older inventory can replace a newer one. So a backup builds only on what its own inventory covers, and leaves a marker in its data
+/// directory before it reports success. The marker contradicts any inventory that omits the backup or calls it unfinished.
+/// </para>
 /// </remarks>
 /// <param name="Listed">The files that were listed in the directory of the records.</param>
 /// <param name="Owners">The backups that have a data directory.</param>
@@ -14,6 +18,13 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
     public const string Start = ".start";
     public const string Manifest = ".manifest";
     public const string Tombstone = ".removed";
+    public const string Marker = "finished";
+
+    /// <summary>How many removed backups without data an inventory keeps covering, and so recognizes if their records return.</summary>
+    private const int RememberedRemovals = 10_000;
+
+    /// <summary>The backups that have a marker, although the inventory calls them unfinished and they have no manifest.</summary>
+    public HashSet<string> Marked { get; init; } = [];
 
     /// <summary>The files that could be read although they were not listed. They are new, or the listing is incomplete.</summary>
     public HashSet<string> Unlisted { get; init; } = [];
@@ -30,10 +41,18 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
 
     public bool Has(string file) => Listed.Contains(file) || Unlisted.Contains(file);
 
-    /// <summary>Whether the inventory says that a backup is running or was interrupted, and no manifest contradicts it.</summary>
+    /// <summary>The backups that were removed, even if they have records. Covering one without naming it replaces its tombstone.</summary>
+    public HashSet<string> GetRemoved() => [.. GetNames(Tombstone), .. PendingTombstones, .. Inventory.Covered.Except(Inventory.Backups)];
+
+    /// <summary>The backups that the inventory names and covers, unless removed. No other may be built on, resumed or finished.</summary>
+    public HashSet<string> GetProtected() => [.. Inventory.Backups.Intersect(Inventory.Covered).Except(GetRemoved())];
+
+    /// <summary>Whether the inventory says that a backup is running or was interrupted, and no marker or manifest contradicts it.</summary>
     /// <remarks>Each backup first removes the attempts before it, so a later manifest shows that the inventory is outdated.</remarks>
     public bool IsUnfinished(string name) =>
-        Inventory.Unfinished.ContainsKey(name) && GetNames(Manifest).All(other => string.CompareOrdinal(other, name) < 0);
+        Inventory.Unfinished.ContainsKey(name)
+        && !Marked.Contains(name)
+        && GetNames(Manifest).All(other => string.CompareOrdinal(other, name) < 0);
 
     public bool HasSameRecords(ChainState other) =>
         Listed.SetEquals(other.Listed) && Unlisted.SetEquals(other.Unlisted) && Inventory.Equals(other.Inventory);
@@ -43,8 +62,12 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
     {
         string[] backups = GetBackups();
         Inventory next = new();
-        next.Backups.AddRange(backups);
-        next.Covered.AddRange(Inventory.Covered.Intersect(backups.Concat(Owners)));
+        next.Backups.AddRange(backups.Except(GetRemoved()));
+
+        // The names without files go first, which keeps them in the order in which they disappeared.
+        string[] present = [.. backups, .. Owners, .. GetNames(Tombstone)];
+        next.Covered.AddRange(Inventory.Covered.Except(present).TakeLast(RememberedRemovals));
+        next.Covered.AddRange(Inventory.Covered.Intersect(present));
         foreach (string name in backups.Where(IsUnfinished))
         {
             next.Unfinished[name] = Inventory.Unfinished[name];
@@ -62,8 +85,9 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
         // The user has confirmed that the lost backups are gone, so they count as removed by this process.
         ChainState remaining = this with { PendingTombstones = GetLostBackups() };
         Inventory inventory = remaining.GetNextInventory();
-        inventory.Covered.Clear();
-        inventory.Covered.AddRange(inventory.Backups.Union(Owners));
+        string[] known = [.. GetBackups(), .. Owners, .. GetNames(Tombstone)];
+        string[] uncovered = [.. known.Except(inventory.Covered)];
+        inventory.Covered.AddRange(uncovered);
         return this with { Inventory = inventory };
     }
 

@@ -55,7 +55,8 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
             throw CreateRefusal(
                 ErrorCode.NotFound,
                 $"backups/{state.Id}/inventory does not show which backups need data/{state.Id}/{uncovered}",
-                "Release 0.1 wrote that data, or the inventory was lost. Check that the target is complete, and run 'cairn backup adopt'");
+                "Release 0.1 wrote that data, or the inventory is lost or outdated. "
+                + "Check that the target is complete, and run 'cairn backup adopt'");
         }
 
         string? missing = references.Needed.Except(stored).Select(file => $"data/{state.Id}/{file.Owner}/{file.Name}").FirstOrDefault();
@@ -64,20 +65,16 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
 
     private static string[] FindObsoleteTombstones(ChainState state)
     {
-        // An inventory that could not be read may still name any of them.
-        if (state.Inventory.Backups.Count == 0)
-        {
-            return [];
-        }
-
-        return [.. state.GetNames(ChainState.Tombstone).Except(state.Inventory.Backups).Except(state.GetBackups())];
+        // A tombstone stays until the inventory itself shows the removal.
+        IEnumerable<string> recorded = state.Inventory.Covered.Except(state.Inventory.Backups);
+        return [.. state.GetNames(ChainState.Tombstone).Intersect(recorded).Except(state.GetBackups())];
     }
 
     private static BackupException CreateRefusal(ErrorCode code, string problem, string advice) =>
         new(code, $"cannot free space: {problem}; no data was deleted. {advice}");
 }
 
-/// <summary>An index or a pack, in the data directory of the backup that wrote it.</summary>
+/// <summary>An index, a pack or a marker, in the data directory of the backup that wrote it.</summary>
 internal sealed record DataFile(string Owner, string Name);
 
 /// <summary>What the readable records of a chain refer to.</summary>

@@ -42,9 +42,9 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         // Neither the volume's ID nor the snapshot's present ID survives a move.
         bool HasSnapshot(BackupInfo backup) => backup.Record is { } record
             && snapshots.Any(s => s.Name == record.Snapshot && s.OriginalId == record.SnapshotId && s.Created == backup.Created);
-        BackupInfo? newest = backups.LastOrDefault(backup => backup.HasBothRecords && HasSnapshot(backup));
+        BackupInfo? newest = backups.LastOrDefault(backup => backup.CanBeParent && HasSnapshot(backup));
         BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];
-        BackupInfo? last = unfinished.LastOrDefault(static backup => backup.IsStarted);
+        BackupInfo? last = unfinished.LastOrDefault(static backup => backup.CanBeResumed);
         bool HasBase(BackupInfo backup) => backup.Record!.Parent == "" || backup.Record.Parent == newest?.Name;
         BackupInfo? resumable = last is not null && !isFull && HasSnapshot(last) && HasBase(last) ? last : null;
         _hasGarbage = unfinished.Length > 0;

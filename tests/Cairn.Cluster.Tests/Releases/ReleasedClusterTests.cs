@@ -161,7 +161,7 @@ public sealed class ReleasedClusterTests : IAsyncDisposable
         }
     }
 
-    /// <summary>Writes to a volume, and continues the chain of backups that the release has started.</summary>
+    /// <summary>Writes to a volume, and adopts and continues the chain of backups that the release has started.</summary>
     private async Task ChangeAndBackUpVolumeAsync(CairnClient client, string pool, string target)
     {
         const int Offset = 1_234_567;
@@ -172,6 +172,10 @@ public sealed class ReleasedClusterTests : IAsyncDisposable
         {
             await volume.WriteAsync(Offset, NewData);
         }
+
+        string shown = await _cluster.CairnAsync("backup", "adopt", target);
+        string code = shown.Split("--confirm")[1].Trim();
+        await _cluster.CairnAsync("backup", "adopt", target, "--confirm", code);
 
         JsonNode result = JsonNode.Parse(await _cluster.CairnAsync("backup", "create", target, $"{pool}/base", "--format", "json"))![0]!;
         Assert.False((bool)result["is_full"]!);
