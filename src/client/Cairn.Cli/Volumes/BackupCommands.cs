@@ -180,8 +180,18 @@ internal static class BackupCommands
         TextTable.Format("ID|VOLUME|CREATED|>SIZE|POLICY|STATE", backups, static b =>
         [
             b.Id, PrintableText.Sanitize(b.Volume), FormatTime(b.Created), FormatBytes(b.Size), PrintableText.Sanitize(b.Policy),
-            b.Damage != "" ? $"damaged: {b.Damage}" : b.IsComplete ? "complete" : "incomplete",
+            FormatState(b),
         ]);
+
+    private static string FormatState(BackupInfo backup)
+    {
+        if (backup.Damage != "")
+        {
+            return $"damaged: {backup.Damage}";
+        }
+
+        return backup.IsComplete ? "complete" : "incomplete";
+    }
 
     private static async Task AdoptAsync(Invocation cli, Task<BackupRepository> opening, string? code)
     {
