@@ -1,7 +1,7 @@
 """Builds and runs test projects, and reports their results and their cost. scripts/test calls this after it has installed the tools.
 
 The longest chain of steps is to compile the product, to compile it to a native executable, and to run the tests that need that executable.
-That chain has priority. The test projects are compiled and the in-process tests run beside it, on the CPU time that it leaves.
+The test projects are compiled and the in-process tests run beside that chain.
 """
 import argparse
 import json
@@ -148,7 +148,7 @@ def run_project(name, options):
     return finish_project(execute(name, command + filters, directory))
 
 
-def run_in_host(names, priority):
+def run_in_host(names, priority=()):
     """Runs projects in one process. If that process dies, the current project fails, and the others continue in a new process."""
     results = []
     log = LOGS / f"host-{names[0]}.log"
@@ -210,8 +210,8 @@ def build_and_run(options):
             results = run_separately(in_process_tests, options)
         else:
             pure_run = pool.submit(run_in_host, PURE_TESTS, IDLE_PRIORITY)
-            io_run = pool.submit(run_in_host, IO_TESTS, LOW_PRIORITY)
-            results = run_in_host([name for name in in_process_tests if name not in PURE_TESTS + IO_TESTS], LOW_PRIORITY)
+            io_run = pool.submit(run_in_host, IO_TESTS)
+            results = run_in_host([name for name in in_process_tests if name not in PURE_TESTS + IO_TESTS])
             results += io_run.result()
 
         # The process tests do not start earlier, because their many daemons would starve the other tests that run in real time.

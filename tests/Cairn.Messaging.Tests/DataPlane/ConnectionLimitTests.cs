@@ -76,14 +76,9 @@ public class ConnectionLimitTests : IDisposable
     }
 
     [Fact]
-    public Task Hundreds_of_connections_work_concurrently_and_idle_ones_use_little_memory() => AssertConnectionsWorkAsync(count: 500);
-
-    [Fact]
-    [Soak]
-    public Task Thousands_of_connections_work_concurrently_and_idle_ones_use_little_memory() => AssertConnectionsWorkAsync(count: 2000);
-
-    private async Task AssertConnectionsWorkAsync(int count)
+    public async Task Thousands_of_connections_work_concurrently_and_idle_ones_use_little_memory()
     {
+        const int Count = 2000;
         // Handshakes are CPU-intensive, so running all of them concurrently would only make them wait for each other.
         const int BatchSize = 50;
         await using DataListener listener = Listen(
@@ -91,7 +86,7 @@ public class ConnectionLimitTests : IDisposable
         DataConnector connector = new(_cluster.CreateOptions(EntityName.Client("admin")));
         long before = GC.GetTotalMemory(forceFullCollection: true);
         List<(DataConnection Connection, RecordingHandler Handler)> all = [];
-        while (all.Count < count)
+        while (all.Count < Count)
         {
             all.AddRange(await Task.WhenAll(Enumerable.Range(0, BatchSize).Select(async _ =>
             {
@@ -100,20 +95,20 @@ public class ConnectionLimitTests : IDisposable
             })));
         }
 
-        Assert.Equal(count, listener.ConnectionCount);
-        for (int i = 0; i < count; i++)
+        Assert.Equal(Count, listener.ConnectionCount);
+        for (int i = 0; i < Count; i++)
         {
             all[i].Connection.Send(new MapNoticeFrame(new Epoch((uint)i)));
         }
 
-        for (int i = 0; i < count; i++)
+        for (int i = 0; i < Count; i++)
         {
             (Frame frame, _) = await all[i].Handler.NextAsync();
             Assert.Equal((uint)i, Assert.IsType<MapNoticeFrame>(frame).Epoch.Value);
         }
 
         // Both ends are in this process. Each has a 16 KiB receive buffer and its connection state.
-        Assert.InRange((GC.GetTotalMemory(forceFullCollection: true) - before) / count, 0, 64 << 10);
+        Assert.InRange((GC.GetTotalMemory(forceFullCollection: true) - before) / Count, 0, 64 << 10);
         all.ForEach(static c => c.Connection.Close());
     }
 
