@@ -65,6 +65,25 @@ public sealed class GrpcChannelFactoryTests : IDisposable
     }
 
     [Fact]
+    public async Task A_daemon_is_unavailable_if_the_connect_timeout_expires_during_the_TCP_handshake()
+    {
+        // One connection fills the backlog, after which the kernel ignores further attempts.
+        using TcpListener full = new(IPAddress.Loopback, 0);
+        full.Start(backlog: 0);
+        var endpoint = (IPEndPoint)full.LocalEndpoint;
+        using TcpClient queued = new();
+        await queued.ConnectAsync(endpoint);
+        EntityIdentity client = _cluster.IssueIdentity(EntityName.Client("admin"));
+        using GrpcChannel channel =
+            GrpcChannelFactory.Create(new HostPort("127.0.0.1", endpoint.Port), client, EntityType.Monitor, TimeSpan.FromMilliseconds(50));
+
+        RpcException failure = await Assert.ThrowsAsync<RpcException>(
+            async () => await new MonitorService.MonitorServiceClient(channel).ProbeAsync(new ProbeRequest(), new CallOptions()));
+
+        Assert.Equal(StatusCode.Unavailable, failure.StatusCode);
+    }
+
+    [Fact]
     public async Task A_daemon_that_needs_seconds_for_every_handshake_is_reached()
     {
         await using FakeMonitor monitor = new(_cluster.IssueIdentity(EntityName.Monitor("a")));

@@ -110,9 +110,12 @@ public static class GrpcChannelFactory
             await socket.ConnectAsync(context.DnsEndPoint, limit.Token).ConfigureAwait(false);
             return new NetworkStream(socket, ownsSocket: true);
         }
-        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        catch (OperationCanceledException)
         {
             socket.Dispose();
+
+            // The HTTP handler recognizes its connect timeout only by its own token. It would report the linked one as an internal error.
+            cancellationToken.ThrowIfCancellationRequested();
             throw new SocketException((int)SocketError.TimedOut);
         }
         catch
