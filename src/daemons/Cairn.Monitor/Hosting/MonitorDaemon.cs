@@ -309,6 +309,8 @@ internal sealed class MonitorDaemon(
     private void StopWithExitCode(int exitCode)
     {
         Environment.ExitCode = Environment.ExitCode == 0 ? exitCode : Environment.ExitCode;
-        lifetime.StopApplication();
+
+        // Stopping the host while it starts would end the process with an exception and another exit code. After that, this runs at once.
+        lifetime.ApplicationStarted.Register(lifetime.StopApplication);
     }
 }
