@@ -56,7 +56,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
 
     public void SendReply(OpArrival request, OsdOpReply reply)
     {
-        if (shard.CertificateValidator.Map is { } map)
+        if (shard.Registry.Map is { } map)
         {
             simCluster.Authorization.OnReply(simOsd.Id, map, request, reply);
         }
@@ -128,7 +128,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
                 break;
             case PgsSplit s:
                 simCluster.Coverage.Count("path", "split");
-                shard.CertificateValidator.OnSplit(s);
+                shard.Registry.OnSplit(s);
                 break;
             case SplitCompleted s:
                 foreach (PgId child in s.Children)
@@ -138,7 +138,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
 
                 break;
             case PgRemoved:
-                shard.CertificateValidator.OnRemoved(host);
+                shard.Registry.OnRemoved(host);
                 process.StatsReporter?.Remove(pg.WithoutShard);
                 break;
             case PgEvent s:

@@ -83,7 +83,7 @@ public sealed class SimOsdProcess
     /// <summary>Identifies this process in its requests to the monitor.</summary>
     public Epoch UpFrom => Maps.Newest?.GetOsd(_simOsd.Id)?.UpFrom ?? Epoch.None;
 
-    public IEnumerable<PgHost> Pgs => _shards.SelectMany(static s => s.CertificateValidator.All);
+    public IEnumerable<PgHost> Pgs => _shards.SelectMany(static s => s.Registry.All);
 
     public PgTime Now => new(
         _monotonicStartMs + ((_simCluster.Events.NowUs - _startUs) * (1000 + _drift) / 1_000_000),
@@ -91,7 +91,7 @@ public sealed class SimOsdProcess
 
     public SimShard GetShard(PgId pg) => _shards[_progress.GetShard(pg)];
 
-    public PgHost? Find(PgId pg) => GetShard(pg).CertificateValidator.Find(pg);
+    public PgHost? Find(PgId pg) => GetShard(pg).Registry.Find(pg);
 
     public void Start()
     {
@@ -143,7 +143,7 @@ public sealed class SimOsdProcess
                 SimShard shard = GetShard(pg);
                 shard.Post(() =>
                 {
-                    if (shard.CertificateValidator.Find(pg) is { } host)
+                    if (shard.Registry.Find(pg) is { } host)
                     {
                         shard.Feed(host, input);
                     }
@@ -177,7 +177,7 @@ public sealed class SimOsdProcess
             {
                 _simCluster.Coverage.Count("hosting", maps.Count > 0 ? "history" : "map history was trimmed");
                 SimShard shard = GetShard(fetch.Pg);
-                shard.Post(() => shard.CertificateValidator.OnMapHistoryFetched(fetch.Pg, maps, Now.MonotonicMs));
+                shard.Post(() => shard.Registry.OnMapHistoryFetched(fetch.Pg, maps, Now.MonotonicMs));
             }
         });
     }
@@ -194,7 +194,7 @@ public sealed class SimOsdProcess
     {
         foreach (SimShard shard in _shards)
         {
-            shard.Post(() => shard.CertificateValidator.SetFullness(_simOsd.Fullness));
+            shard.Post(() => shard.Registry.SetFullness(_simOsd.Fullness));
         }
     }
 
@@ -230,7 +230,7 @@ public sealed class SimOsdProcess
         LocalPgMapping view = _simCluster.PlacementCache.GetView(Map, _simOsd.Id);
         foreach (SimShard shard in _shards)
         {
-            shard.Post(() => shard.CertificateValidator.Start(view));
+            shard.Post(() => shard.Registry.Start(view));
             shard.Post(() =>
             {
                 _shardsLoading--;
@@ -246,7 +246,7 @@ public sealed class SimOsdProcess
         LocalPgMapping view = _simCluster.PlacementCache.GetView(next, _simOsd.Id);
         foreach (SimShard shard in _shards)
         {
-            shard.Post(() => shard.CertificateValidator.AdvanceMap(view));
+            shard.Post(() => shard.Registry.AdvanceMap(view));
         }
 
         if (_simOsd.DisksLost > 0 && IsActive && UpFrom == next.Epoch)

@@ -43,11 +43,11 @@ public sealed class SimShard
         _random = random;
         _life = simOsd.ProcessNumber;
         _executor = new EffectExecutor(simCluster, simOsd, process, this, random.Fork());
-        CertificateValidator = new PgRegistry<PgHost>(
+        Registry = new PgRegistry<PgHost>(
             process.Environment, shards, number, process.Maps.Find, static group => new PgHost(group));
     }
 
-    public PgRegistry<PgHost> CertificateValidator { get; }
+    public PgRegistry<PgHost> Registry { get; }
 
     /// <summary>Runs work now, or after the work that is already queued.</summary>
     public void Post(Action work)
@@ -62,9 +62,9 @@ public sealed class SimShard
 
     public void Load(PgId pg, OsdMap map) => Post(() =>
     {
-        CertificateValidator.Load(pg, map);
+        Registry.Load(pg, map);
         RunUntilIdle();
-        CountRestart(CertificateValidator.Find(pg)!.Group.Core);
+        CountRestart(Registry.Find(pg)!.Group.Core);
     });
 
     public void Receive(SimArrival arrival) => Post(() => Accept(arrival));
@@ -72,7 +72,7 @@ public sealed class SimShard
     /// <summary>Passes one input to a PG and executes the resulting effects.</summary>
     public void Feed(PgHost host, PgInput input)
     {
-        while (host.IsBehind && CertificateValidator.TryAdvancePg(host, _process.Now, _effects))
+        while (host.IsBehind && Registry.TryAdvancePg(host, _process.Now, _effects))
         {
             Execute(host);
         }
@@ -86,8 +86,8 @@ public sealed class SimShard
 
     public void Tick()
     {
-        CertificateValidator.OnTick(_process.Now.MonotonicMs);
-        foreach (PgHost host in CertificateValidator.All.ToList())
+        Registry.OnTick(_process.Now.MonotonicMs);
+        foreach (PgHost host in Registry.All.ToList())
         {
             Feed(host, new Tick());
         }
@@ -141,14 +141,14 @@ public sealed class SimShard
     private void RunUntilIdle()
     {
         int steps = 0;
-        while (!CertificateValidator.IsIdle)
+        while (!Registry.IsIdle)
         {
             Invariant.Require(++steps < StepsMax, $"{_simOsd.Id} must become idle after an input; last effect: {_lastEffect}");
-            if (CertificateValidator.ProcessNextPg(_process.Now, _effects) is { } host)
+            if (Registry.ProcessNextPg(_process.Now, _effects) is { } host)
             {
                 Execute(host);
             }
-            else if (CertificateValidator.TryDequeueEffect(out HostingEffect? effect))
+            else if (Registry.TryDequeueEffect(out HostingEffect? effect))
             {
                 Execute(effect);
             }
@@ -175,10 +175,10 @@ public sealed class SimShard
                 _executor.SendTo(answer.To, answer.Message);
                 break;
             case TransferSplitChild { Child: var child }:
-                _process.GetShard(child.Id).Post(() => _process.GetShard(child.Id).CertificateValidator.AdoptSplitChild(child));
+                _process.GetShard(child.Id).Post(() => _process.GetShard(child.Id).Registry.AdoptSplitChild(child));
                 break;
             case ScheduleRecheck:
-                Schedule(1_000, CertificateValidator.RetryWaiting);
+                Schedule(1_000, Registry.RetryWaiting);
                 break;
             default:
                 throw new InvariantException($"the simulator does not support the effect {effect.GetType().Name}");
@@ -189,7 +189,7 @@ public sealed class SimShard
     {
         if (arrival is MessageArrival message)
         {
-            if (CertificateValidator.Route(message.From, message.Message, message, out PgHost? host) == RoutingResult.Deliverable)
+            if (Registry.Route(message.From, message.Message, message, out PgHost? host) == RoutingResult.Deliverable)
             {
                 Feed(host!, new MessageReceived(message.From, message.Message));
             }
@@ -202,7 +202,7 @@ public sealed class SimShard
 
     private void Accept(OpArrival arrival, OsdOp op, ClientPermissions rights)
     {
-        RoutingResult reception = CertificateValidator.Route(op, rights, arrival, out PgHost? host, out OsdOpReply? refusal);
+        RoutingResult reception = Registry.Route(op, rights, arrival, out PgHost? host, out OsdOpReply? refusal);
         if (reception == RoutingResult.Deliverable)
         {
             _simCluster.Requests.Add(arrival);
@@ -212,7 +212,7 @@ public sealed class SimShard
         {
             _executor.SendReply(arrival, refusal);
         }
-        else if (reception == RoutingResult.Undeliverable && CertificateValidator.Map is { } map)
+        else if (reception == RoutingResult.Undeliverable && Registry.Map is { } map)
         {
             EffectExecutor.DropClientOp(arrival, map.Epoch);
         }
@@ -231,7 +231,7 @@ public sealed class SimShard
     private void RecordState(PgHost host)
     {
         PgCore pg = host.Group.Core;
-        if (host.LastHead != Eversion.Zero && CertificateValidator.Map is { } map)
+        if (host.LastHead != Eversion.Zero && Registry.Map is { } map)
         {
             _simCluster.Fences.OnHandled(_simCluster, map, pg, host.LastHead);
             _simCluster.Authorization.OnHandled(_simCluster, map, pg, host.LastHead);
