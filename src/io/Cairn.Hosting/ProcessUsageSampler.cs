@@ -1,4 +1,4 @@
-using System.Diagnostics;
+using System.Globalization;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.DataPlane;
 
@@ -9,14 +9,15 @@ public static class ProcessUsageSampler
 {
     public static ProcessUsage Sample()
     {
-        using Process self = Process.GetCurrentProcess();
+        // The Process class would also read the statistics of every thread, and a monitor takes a sample for every probe.
+        string[] status = File.ReadAllLines("/proc/self/status");
         DataPlaneStats counts = DataPlaneCounters.Read();
         GCMemoryInfo heap = GC.GetGCMemoryInfo(GCKind.Any);
         return new ProcessUsage
         {
-            CpuUs = (ulong)self.TotalProcessorTime.TotalMicroseconds,
-            PeakMemoryBytes = (ulong)self.PeakWorkingSet64,
-            MemoryBytes = (ulong)self.WorkingSet64,
+            CpuUs = (ulong)Environment.CpuUsage.TotalTime.TotalMicroseconds,
+            PeakMemoryBytes = ParseBytes(status, "VmHWM:"),
+            MemoryBytes = ParseBytes(status, "VmRSS:"),
             AllocatedBytes = (ulong)GC.GetTotalAllocatedBytes(precise: false),
             LoopIterations = (ulong)counts.Iterations,
             LoopWakeups = (ulong)counts.Wakeups,
@@ -32,5 +33,13 @@ public static class ProcessUsageSampler
             FullCollections = (ulong)GC.CollectionCount(GC.MaxGeneration),
             CollectionPauseUs = (ulong)GC.GetTotalPauseDuration().TotalMicroseconds,
         };
+    }
+
+    /// <summary>Parses a line such as "VmRSS: 1024 kB". See proc_pid_status(5).</summary>
+    private static ulong ParseBytes(string[] status, string label)
+    {
+        string line = status.First(candidate => candidate.StartsWith(label, StringComparison.Ordinal));
+        string kibibytes = line[label.Length..^"kB".Length];
+        return 1024 * ulong.Parse(kibibytes, NumberStyles.Integer, CultureInfo.InvariantCulture);
     }
 }
