@@ -41,11 +41,7 @@ internal sealed class CliFixture : IAsyncDisposable
         StringWriter output = new();
         StringWriter error = new();
         int code = await CommandLine.RunAsync([.. args, "--conf", ConfPath], output, error);
-
-        // If the host is so busy that connecting takes seconds, any command rightly says that it is waiting.
-        IEnumerable<string> errorLines =
-            error.ToString().Split('\n').Where(static line => !line.EndsWith("; waiting for the monitors", StringComparison.Ordinal));
-        return (code, output.ToString(), string.Join('\n', errorLines));
+        return (code, output.ToString(), ErrorOutput.RemoveWaitNotices(error.ToString()));
     }
 
     /// <summary>Starts the CLI as a separate process, so that a test can send it signals.</summary>

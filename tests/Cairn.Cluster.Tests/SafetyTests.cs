@@ -37,7 +37,7 @@ public sealed class SafetyTests
     private static async Task<(int Code, string Output)> RunCheckAsync(TestCluster cluster, params string[] question)
     {
         ProcessResult run = await cluster.TryCairnAsync(question);
-        Assert.Equal("", run.Error);
+        Assert.Equal("", ErrorOutput.RemoveWaitNotices(run.Error));
         return (run.ExitCode, run.Output);
     }
 }

@@ -136,9 +136,7 @@ public sealed class TransferTests : IAsyncDisposable
         using Process shell = _world.Start("{ { \"$0\" ls -p data --conf \"$1\"; echo $? >&2; } | head -c 1 >/dev/null; } 2>&1");
         string output = await shell.StandardOutput.ReadToEndAsync().WaitAsync(WaitTimeout);
 
-        // If the host is so busy that connecting takes seconds, the command rightly says that it is waiting.
-        string[] lines = output.TrimEnd().Split('\n');
-        Assert.Equal(["141"], lines.Where(static line => !line.EndsWith("; waiting for the monitors", StringComparison.Ordinal)));
+        Assert.Equal("141\n", ErrorOutput.RemoveWaitNotices(output));
     }
 
     [Fact]
