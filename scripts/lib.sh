@@ -3,6 +3,7 @@
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 BIN=$ROOT/artifacts/bin
 TEST_BIN=$ROOT/artifacts/test-bin
+TOOLS=$ROOT/artifacts/tools
 # The names of the links to the multi-call executable.
 DAEMONS=(cairn-mon cairn-osd cairn-nbd cairn-csi cairn-s3 cairn-backup cairn-web)
 
@@ -40,21 +41,21 @@ need() {
 # promtool checks metrics and alerts. Installing Debian's package would start a server, so only the tool is extracted.
 need_promtool() {
     command -v promtool >/dev/null && return
-    local tools=$ROOT/artifacts/tools work sudo=()
+    local work sudo=()
     [ "$(id -u)" = 0 ] || sudo=(sudo)
-    if [ ! -x "$tools/promtool" ]; then
+    if [ ! -x "$TOOLS/promtool" ]; then
         echo "fetching promtool"
-        mkdir -p "$tools"
-        work=$(mktemp -d "$tools/fetch.XXXXXX")
+        mkdir -p "$TOOLS"
+        work=$(mktemp -d "$TOOLS/fetch.XXXXXX")
         (
             cd "$work"
             apt-get download -qq prometheus || { "${sudo[@]}" apt-get update -qq && apt-get download -qq prometheus; }
             dpkg-deb --fsys-tarfile prometheus_*.deb | tar -x ./usr/bin/promtool
-            mv usr/bin/promtool "$tools"
+            mv usr/bin/promtool "$TOOLS"
         ) >/dev/null 2>&1 || { rm -rf "$work"; fail "cannot fetch promtool"; }
         rm -rf "$work"
     fi
-    export PATH=$PATH:$tools
+    export PATH=$PATH:$TOOLS
 }
 
 # The tests start their own server, so Debian's package is kept from creating and starting one.
