@@ -1,7 +1,7 @@
-"""Builds and runs test projects, and reports their results and their cost. scripts/test calls this after it has installed the tools.
+"""Builds and runs test projects, and reports their results and their cost. scripts/test calls this.
 
-The longest chain of steps is to compile the product, to compile it to a native executable, and to run the tests that need that executable.
-The test projects are compiled and the in-process tests run beside that chain.
+The longest chain of steps is to compile the solution, to compile the product to a native executable, and to run the tests that need that
+executable. The tools are installed beside the first step, and the in-process tests run beside the other two.
 """
 import argparse
 import json
@@ -95,19 +95,39 @@ def print_result(result):
     print("\n    ".join(lines), flush=True)
 
 
-def compile_project(label, path):
-    """Ends the run if the build fails. The supervisors of any running steps then end their processes."""
+def run_script(label, script, *arguments):
+    """Runs a script of this directory, and returns whether it has succeeded."""
     started = time.monotonic()
-    if subprocess.call([*LOW_PRIORITY, Path(__file__).with_name("compile"), path]) != 0:
+    if subprocess.call([Path(__file__).with_name(script), *arguments]) != 0:
         print(f"FAILED: {label}", flush=True)
-        os._exit(1)
+        return False
     print(f"{label:<66}{time.monotonic() - started:5.0f} s", flush=True)
+    return True
+
+
+def compile_projects(names):
+    """Compiles these test projects, or the whole solution if there are none. Returns whether it has succeeded."""
+    if not names:
+        return run_script("compile the solution", "compile", ROOT / "Cluster.sln")
+    for name in names:
+        if not run_script(f"compile {name}", "compile", ROOT / "tests" / name):
+            return False
+    return True
+
+
+def install_and_compile(options):
+    """Ends the run if either fails. It lets the installation finish even then, because apt must not be interrupted."""
+    with ThreadPoolExecutor() as pool:
+        installation = pool.submit(run_script, "install the tools", "install-tools")
+        is_compiled = compile_projects(options.project)
+    if not is_compiled or not installation.result():
+        sys.exit(1)
 
 
 def build_native(compiled_at, is_soak):
     command = [ROOT / "scripts/build", "--compiled-at", str(compiled_at)]
     if not is_soak:
-        command.append("--unoptimized")
+        command.append("--quick")
     result = execute(NATIVE_BUILD, command, ROOT)
     print_result(result)
     return result
@@ -142,6 +162,9 @@ def run_project(name, options):
                "--report-xunit-xml-filename", get_report(name).name]
     if name not in PROCESS_TESTS:
         command = LOW_PRIORITY + command
+    elif options.soak:
+        # The soak tests spend more of their time waiting for timers, and no other tests fill that time.
+        command += ["--max-threads", "4"]
     if filters and filters != REGULAR_TESTS:
         # A selection may match nothing in some of the projects.
         command += ["--ignore-exit-code", str(NO_TESTS_RAN)]
@@ -192,17 +215,13 @@ def build_and_run(options):
     for name in names:
         get_report(name).unlink(missing_ok=True)
 
+    compiled_at = time.time()
+    install_and_compile(options)
+
     with ThreadPoolExecutor() as pool:
         native_build = None
         if process_tests:
-            compiled_at = time.time()
-            compile_project("compile the product", ROOT / "src/app/Cairn.App")
             native_build = pool.submit(build_native, compiled_at, options.soak)
-
-        for name in options.project:
-            compile_project(f"compile {name}", ROOT / "tests" / name)
-        if not options.project:
-            compile_project("compile the tests", ROOT / "Cluster.sln")
 
         pure_run = None
         in_process_tests = [name for name in names if name not in PROCESS_TESTS]
@@ -274,7 +293,6 @@ def main():
     started = time.monotonic() - options.setup_seconds
     LOGS.mkdir(parents=True, exist_ok=True)
     signal.signal(signal.SIGINT, signal.SIG_DFL)
-    print(f"{'install the tools':<66}{options.setup_seconds:5} s", flush=True)
 
     results = build_and_run(options)
 

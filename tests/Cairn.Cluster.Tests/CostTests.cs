@@ -20,9 +20,6 @@ public sealed class CostTests
     /// </summary>
     private const int BackgroundBytesPerSecond = 220_000;
 
-    /// <summary>What an operation additionally allocates on each side in the unoptimized build, which boxes more values.</summary>
-    private const int UnoptimizedExtraBytes = 500;
-
     /// <summary>
     /// The bytes that a 4 KiB operation may allocate in the native build: about 7% more than in release 0.1. Lower a budget after an
     /// improvement, and give the reason for raising one. The client's budget includes up to 2 MB per pass for the benchmark itself.
@@ -80,7 +77,6 @@ public sealed class CostTests
         string[] objects = budget.Work == "write" ? ["--size", "4KiB", "--objects", $"{budget.Operations}", "--keep"] : [];
         string[] command =
             ["bench", budget.Work, "-p", budget.Pool, "--name", "budget", "--duration", "0s", "-t", "1", "--format", "json", .. objects];
-        int extraBytes = CairnExecutable.IsUnoptimized ? UnoptimizedExtraBytes : 0;
         List<string> passes = [];
         while (passes.Count < MaxPasses)
         {
@@ -93,7 +89,7 @@ public sealed class CostTests
             double osdBytes = SumOverOsds(report, "allocated_bytes_per_op") - backgroundBytes;
             passes.Add($"OSDs {osdBytes:0}, client {clientBytes:0}");
             TestContext.Current.TestOutputHelper?.WriteLine($"{budget}: {passes[^1]}, in {report.GetProperty("seconds")} s");
-            if (osdBytes <= budget.OsdBytes + extraBytes && clientBytes <= budget.ClientBytes + extraBytes)
+            if (osdBytes <= budget.OsdBytes && clientBytes <= budget.ClientBytes)
             {
                 return;
             }

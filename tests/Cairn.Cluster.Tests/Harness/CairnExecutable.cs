@@ -23,9 +23,6 @@ public static class CairnExecutable
     private static readonly string BinDirectory = Environment.GetEnvironmentVariable("CAIRN_PROGRAMS") is { Length: > 0 } built ? built
         : AppContext.BaseDirectory;
 
-    /// <summary>Whether the executable comes from <c>scripts/build --unoptimized</c>, which records that in its stamp.</summary>
-    public static bool IsUnoptimized => File.Exists(GetPath(".built")) && File.ReadLines(GetPath(".built")).First() == "unoptimized";
-
     public static string GetPath(string executable) => Path.Combine(BinDirectory, executable);
 
     /// <summary>

@@ -13,7 +13,7 @@ public sealed class SlowestFirst : ITestCollectionOrderer
         typeof(Volumes.SnapshotTests), typeof(SilenceTests), typeof(RescueTests), typeof(LostHistoryTests), typeof(Volumes.FaultTests),
         typeof(MonitorChangeTests), typeof(MapCatchUpTests), typeof(Soak.FaultSoakTests),
         typeof(Volumes.NbdClientsTests), typeof(LargeIndexTests), typeof(BackoffTests), typeof(CrashTests), typeof(QuorumTests),
-        typeof(Volumes.ErasureTests),
+        typeof(Volumes.ErasureTests), typeof(BadInputTests), typeof(OneObjectTests),
     ];
 
     public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(IReadOnlyCollection<TTestCollection> testCollections)
