@@ -20,10 +20,18 @@ public sealed record ModelCollection
     public ModelCollection Update(ObjectId id, Func<ModelObject, ModelObject> update) =>
         this with { Objects = Objects.SetItem(id, update(Objects.GetValueOrDefault(id, ModelObject.Empty))) };
 
-    /// <summary>Creates a snapshot clone of an object.</summary>
-    public ModelCollection CreateClone(ObjectId head, ObjectId target) => Objects.TryGetValue(head, out ModelObject? now)
-        ? this with { Objects = Objects.SetItem(target, now).SetItem(head, now with { Older = target.Snapshot }) }
-        : this;
+    /// <summary>Creates a snapshot clone of an object. Like the real store, it first removes an existing clone with that ID.</summary>
+    public ModelCollection CreateClone(ObjectId head, ObjectId target)
+    {
+        ModelCollection rest = Remove(target);
+        if (!rest.Objects.TryGetValue(head, out ModelObject? current))
+        {
+            return rest;
+        }
+
+        ModelObject newHead = current with { Older = target.Snapshot };
+        return rest with { Objects = rest.Objects.SetItem(target, current).SetItem(head, newHead) };
+    }
 
     /// <summary>Removes an object with all its clones, or a single clone.</summary>
     public ModelCollection Remove(ObjectId id)
