@@ -98,7 +98,7 @@ public sealed partial record Scenario
         {
             Cluster = WithMapTrimming(scenario.Cluster, random) with { ResetShare = random.NextBool(0.6) ? 0.2 : 0 },
             Faults = isDisaster ? scenario.Faults : [.. scenario.Faults, .. CreateAuthFaults(new SeededRandom(seed ^ 0x2e70ced), limits)],
-            Snapshots = CreateSnapshotWorkload(new SeededRandom(seed ^ 0x54a95407), isDisaster),
+            Snapshots = CreateSnapshotWorkload(new SeededRandom(seed ^ 0x54a95407), isDisaster, limits),
         };
     }
 
@@ -151,11 +151,19 @@ public sealed partial record Scenario
         return faults.Where(f => limits.Faults.Count == 0 ? random.NextBool(0.08) : limits.Faults.Contains(f.GetType().Name));
     }
 
-    private static SnapshotWorkload? CreateSnapshotWorkload(SeededRandom random, bool isDisaster) => isDisaster || random.NextBool(0.5)
-        ? null
-        : new SnapshotWorkload(
+    private static SnapshotWorkload? CreateSnapshotWorkload(SeededRandom random, bool isDisaster, ScenarioOverrides limits)
+    {
+        bool drawnWithout = random.NextBool(0.5);
+        bool hasSnapshots = limits.Snapshots ?? !drawnWithout;
+        if (isDisaster || !hasSnapshots)
+        {
+            return null;
+        }
+
+        return new SnapshotWorkload(
             writers: (int)random.NextInRange(1, 3), objects: (int)random.NextInRange(2, 8),
             meanGapUs: random.NextInRange(300_000, 4_000_000));
+    }
 
     /// <summary>Shortens the PG logs, so that PGs must reject requests that they may no longer remember.</summary>
     private static Scenario WithShortLog(Scenario scenario, SeededRandom random)

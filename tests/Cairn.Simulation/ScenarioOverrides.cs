@@ -16,6 +16,9 @@ public sealed record ScenarioOverrides
     /// <summary>Whether all scenarios are about volumes or none is.</summary>
     public bool? Volumes { get; init; }
 
+    /// <summary>Whether all scenarios of objects also create snapshots or none does. Disasters never do.</summary>
+    public bool? Snapshots { get; init; }
+
     /// <summary>Whether all scenarios are about locks and watches. Otherwise none is.</summary>
     public bool Leases { get; init; }
 
@@ -40,6 +43,7 @@ public sealed record ScenarioOverrides
         Faults.Count > 0 ? $" --faults {string.Join(',', Faults)}" : "",
         Disaster is { } disaster ? $" --disasters {(disaster ? "all" : "none")}" : "",
         Volumes is { } volumes ? $" --volumes {(volumes ? "all" : "none")}" : "",
+        Snapshots is { } snapshots ? $" --snapshots {(snapshots ? "all" : "none")}" : "",
         Leases ? " --leases all" : "",
         Buckets ? " --buckets all" : "",
         Pairs ? " --pairs all" : "",

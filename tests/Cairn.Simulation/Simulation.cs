@@ -130,9 +130,12 @@ public sealed class Simulation
         {
             yield return new LinearizabilityChecker();
             yield return new VersionChecker();
+            yield return _simCluster.Activations;
         }
 
         yield return _simCluster.Peering;
+        yield return _simCluster.Durability;
+        yield return _simCluster.Scrubs;
         yield return _simCluster.Fences;
         yield return _simCluster.Authorization;
         yield return _simCluster.Takeovers;

@@ -9,7 +9,7 @@ public sealed record SoakArguments
     public const string Usage =
         "usage: sim [--seeds N] [--seed S] [--minutes M] [--threads T] [--failures F] [--coverage] [--reports DIR]\n       scenario "
         + "overrides: [--osds N] [--faults A,B,...] [--disasters all|none] [--volumes all|none] [--pairs all|none] "
-        + "[--leases all|none] [--buckets all|none] [--erasure all|half|none] [--seconds N]";
+        + "[--snapshots all|none] [--leases all|none] [--buckets all|none] [--erasure all|half|none] [--seconds N]";
 
     private static readonly IReadOnlyList<string> FaultNames =
         [.. typeof(IFault).Assembly.GetTypes().Where(static t => t is { IsClass: true, IsAbstract: false }
@@ -68,6 +68,7 @@ public sealed record SoakArguments
                     "--faults" => parsed with { Limits = parsed.Limits with { Faults = ParseFaults(value) } },
                     "--disasters" => parsed with { Limits = parsed.Limits with { Disaster = value == "all" } },
                     "--volumes" => parsed with { Limits = parsed.Limits with { Volumes = value == "all" } },
+                    "--snapshots" => parsed with { Limits = parsed.Limits with { Snapshots = value == "all" } },
                     "--erasure" when value == "half" => parsed with { Limits = parsed.Limits with { IsHalfErasure = true } },
                     "--erasure" => parsed with { Limits = parsed.Limits with { Erasure = value == "all" } },
                     "--buckets" => parsed with { Limits = parsed.Limits with { Buckets = value == "all" } },

@@ -12,7 +12,7 @@ namespace Cairn.Simulation.Checkers;
 
 /// <summary>
 /// Checks that the stored PG logs match the history: they are identical on all replicas, contain no request twice, contain every
-/// acknowledged write as far back as they reach, and agree with the stored objects.
+/// acknowledged write as far back as they reach, agree with the stored objects, and have all the dups of the running PGs.
 /// </summary>
 /// <param name="checksAcknowledged">
 /// Whether acknowledged writes must be in the logs. This is false if disks that held the only replica were lost.
@@ -58,7 +58,14 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
 
             StoredPg stored = PgStorage.Read(store, copy);
             IEnumerable<string> differences = first is null ? [] : Compare(first, stored.Log);
-            foreach (string problem in CheckReplica(store, copy, stored).Concat(differences))
+            List<string> problems = [.. CheckReplica(store, copy, stored), .. differences];
+            if (simCluster.Osds[osd.Value].Process?.Find(copy) is { } running)
+            {
+                problems.AddRange(FindUnstoredDups(running.Group.Core.Log, stored.Log));
+                problems.AddRange(FindImpossibleAges(running.Group.Core.Log, simCluster.Events.NowMs));
+            }
+
+            foreach (string problem in problems)
             {
                 yield return $"{osd}: {problem}";
             }
@@ -121,6 +128,31 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
         {
             yield return $"its statistics show {stored.Info.ObjectCount} objects and {stored.Info.Bytes} bytes, "
                 + $"but it stores {count} objects and {bytes} bytes";
+        }
+    }
+
+    /// <summary>Finds the requests that a running PG recognizes as duplicates, but would execute again after a restart.</summary>
+    private static IEnumerable<string> FindUnstoredDups(PgLog running, PgLog stored)
+    {
+        foreach (DupEntry dup in running.ListDups())
+        {
+            if (dup.Request != default && !stored.TryFindRequest(dup.Request, out _))
+            {
+                yield return $"a restart would forget that request {dup.Request} was executed as {dup.Version}";
+            }
+        }
+    }
+
+    /// <summary>A request that seems older than it is may be executed twice. Wall clocks would produce such ages.</summary>
+    private static IEnumerable<string> FindImpossibleAges(PgLog running, long runMs)
+    {
+        long mostDriftMs = runMs / PgTime.DriftDivisor;
+        foreach (RequestAge age in running.Ages)
+        {
+            if (age.AgeMs > runMs + mostDriftMs)
+            {
+                yield return $"the requests up to version {age.UpTo} seem {age.AgeMs} ms old, but the run began {runMs} ms ago";
+            }
         }
     }
 

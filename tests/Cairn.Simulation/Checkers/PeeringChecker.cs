@@ -1,15 +1,17 @@
 using Cairn.Maps;
+using Cairn.Objects;
 using Cairn.Pg;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Storage;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Stores;
 
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>
 /// Checks peering invariants at the moment they apply: what a replica reports when peering starts is durable, a PG becomes active only
-/// after every member has, and a stray is removed only when every member is complete. Violating these loses data only if a rare event
-/// follows.
+/// after every member has, an OSD denies having a PG only if it has none of its objects, and a stray is removed only when every member is
+/// complete. Violating these loses data only if a rare event follows.
 /// </summary>
 public sealed class PeeringChecker : IChecker
 {
@@ -40,6 +42,29 @@ public sealed class PeeringChecker : IChecker
                     simCluster,
                     "a PG becomes active only after its members",
                     $"{simOsd.Id} pg {pg.Id} is active in {pg.Interval.Since}, but {member.Whoami} is {member.State.GetType().Name}");
+            }
+        }
+    }
+
+    /// <param name="map">The map of the shard that has found the PG absent.</param>
+    public void OnReportedAbsent(SimCluster simCluster, SimOsd simOsd, OsdMap map, PgId pg)
+    {
+        if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool))
+        {
+            return;
+        }
+
+        // Until a split has been applied, the objects are stored in an ancestor, which has a lower seed.
+        uint mask = ObjectHash.GetPgNumMask(pool.PgNum);
+        foreach ((PgId stored, ModelCollection collection) in simOsd.Disk.Store.Content)
+        {
+            bool mayContainPg = stored.Pool == pg.Pool && stored.Shard == pg.Shard && stored.Seed <= pg.Seed;
+            if (mayContainPg && collection.Objects.Keys.Any(id => ObjectHash.StableMod(id.Hash, pool.PgNum, mask) == pg.Seed))
+            {
+                Add(
+                    simCluster,
+                    "an absent PG has no objects",
+                    $"{simOsd.Id} reported pg {pg} as absent in {map.Epoch}, but stores some of its objects in pg {stored}");
             }
         }
     }

@@ -84,11 +84,18 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
                     simCluster.Peering.OnRemoveRequested(simCluster, simOsd, host.Group, s.To);
                 }
 
+                if (s.Message is RepOpReply acknowledgment)
+                {
+                    simCluster.Durability.OnAcknowledged(simOsd, pg, acknowledgment);
+                }
+
                 SendTo(s.To, s.Message);
                 break;
             case ReplyToClient s:
                 CountRejection(s.Reply);
-                SendReply(simCluster.Requests[(int)s.ConnectionToken], s.Reply);
+                OpArrival request = simCluster.Requests[(int)s.ConnectionToken];
+                simCluster.Activations.OnReply(pg, request.Op, s.Reply);
+                SendReply(request, s.Reply);
                 break;
             case DropClientOp s:
                 DropClientOp(simCluster.Requests[(int)s.ConnectionToken], s.MapEpoch);

@@ -15,4 +15,7 @@ public sealed class PgHost(PlacementGroup pg) : HostedPg(pg)
 
     /// <summary>Its log head at the last check. Zero unless it was an active or activating primary.</summary>
     public Eversion LastHead { get; set; }
+
+    /// <summary>Its log tail at the last check.</summary>
+    public Eversion LastTail { get; set; }
 }

@@ -69,6 +69,12 @@ public sealed class SimCluster
 
     public PeeringChecker Peering { get; } = new();
 
+    public ActivationChecker Activations { get; } = new();
+
+    public DurabilityChecker Durability { get; } = new();
+
+    public ScrubChecker Scrubs { get; } = new();
+
     public FencingChecker Fences { get; } = new();
 
     public AuthorizationChecker Authorization { get; } = new();

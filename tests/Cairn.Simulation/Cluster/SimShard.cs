@@ -7,6 +7,7 @@ using Cairn.Pg;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Hosting;
 using Cairn.Pg.Inputs;
+using Cairn.Pg.Peering;
 using Cairn.Simulation.Randomness;
 
 namespace Cairn.Simulation.Cluster;
@@ -172,6 +173,8 @@ public sealed class SimShard
                 _process.FetchHistory(fetch);
                 break;
             case ReplyForAbsentPg answer:
+                PgId absent = answer.Message.Pg with { Shard = answer.Message.FromShard };
+                _simCluster.Peering.OnReportedAbsent(_simCluster, _simOsd, Registry.Map!, absent);
                 _executor.SendTo(answer.To, answer.Message);
                 break;
             case TransferSplitChild { Child: var child }:
@@ -237,6 +240,14 @@ public sealed class SimShard
             _simCluster.Authorization.OnHandled(_simCluster, map, pg, host.LastHead);
         }
 
+        if (pg.IsActive && host.LastState == nameof(Active))
+        {
+            _simCluster.Durability.OnHandled(pg, host.LastTail);
+        }
+
+        host.LastTail = pg.Log.Tail;
+        _simCluster.Scrubs.OnHandled(host.Group);
+
         // Operations that were waiting for the PG may be executed by the same input that activates it.
         string state = pg.State.GetType().Name;
         host.LastHead = pg.IsPrimary && (pg.IsActive || state == "Activating") ? pg.Log.Head : Eversion.Zero;
@@ -247,6 +258,10 @@ public sealed class SimShard
             string before = host.LastState;
             host.LastState = state;
             _simCluster.Peering.OnState(_simCluster, _simOsd, host.Group, before);
+            if (pg.State is Activating or Active && before != nameof(Activating))
+            {
+                _simCluster.Activations.OnActivating(pg);
+            }
         }
     }
 

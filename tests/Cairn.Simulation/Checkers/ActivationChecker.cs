@@ -1,0 +1,42 @@
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+using Cairn.Pg;
+using Cairn.Simulation.Cluster;
+
+namespace Cairn.Simulation.Checkers;
+
+/// <summary>
+/// Checks that peering never settles on a log that ends before a write that was acknowledged in an earlier interval. Clients would notice
+/// only if the PG also had enough members to serve them. The check does not apply if disks that held the only replica were lost.
+/// </summary>
+public sealed class ActivationChecker : IChecker
+{
+    private readonly Dictionary<PgId, Eversion> _newestAcknowledged = [];
+    private Violation? _first;
+
+    public IEnumerable<Violation> Check(SimCluster simCluster) => _first is null ? [] : [_first];
+
+    public void OnReply(PgId pg, OsdOp request, OsdOpReply reply)
+    {
+        bool isAcknowledgedWrite = reply.Status == OpStatus.Ok && request.Steps.Any(static step => step.IsWrite);
+        if (isAcknowledgedWrite && reply.Version > _newestAcknowledged.GetValueOrDefault(pg.WithoutShard))
+        {
+            _newestAcknowledged[pg.WithoutShard] = reply.Version;
+        }
+    }
+
+    internal void OnActivating(PgCore primary)
+    {
+        Eversion acknowledged = _newestAcknowledged.GetValueOrDefault(primary.Id.WithoutShard);
+
+        // A primary that is behind on maps may still be peering in an interval that has already been replaced.
+        bool isFromEarlierInterval = acknowledged.Epoch < primary.Interval.Since;
+        if (isFromEarlierInterval && primary.Log.Head < acknowledged)
+        {
+            _first ??= new Violation(
+                "peering keeps every acknowledged write",
+                $"{primary.Whoami} activates pg {primary.Id} in {primary.Interval.Since} at {primary.Log.Head}, before {acknowledged}");
+        }
+    }
+}
