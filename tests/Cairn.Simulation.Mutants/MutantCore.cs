@@ -23,14 +23,15 @@ public sealed partial class MutantCore
             .Select(static path => MetadataReference.CreateFromFile(path)),
     ];
 
-    private readonly MethodInfo _run;
+    private readonly Func<ulong, string[], string?> _run;
 
     private MutantCore(string project, byte[] core)
     {
         var context = new MutantLoadContext(project, core);
         Assembly simulation = context.LoadFromAssemblyPath(typeof(Simulation).Assembly.Location);
         Type entry = simulation.GetType(typeof(MutantEntryPoint).FullName!)!;
-        _run = entry.GetMethod(nameof(MutantEntryPoint.Run), BindingFlags.Public | BindingFlags.Static)!;
+        MethodInfo run = entry.GetMethod(nameof(MutantEntryPoint.Run), BindingFlags.Public | BindingFlags.Static)!;
+        _run = run.CreateDelegate<Func<ulong, string[], string?>>();
     }
 
     /// <exception cref="InvalidOperationException">The patch no longer applies, or the result does not compile.</exception>
@@ -108,20 +109,38 @@ public sealed partial class MutantCore
     private static partial Regex LogMethodPattern();
 
     /// <returns>The first violation that the simulator found with this seed, or null if there is none.</returns>
-    public string? Run(ulong seed, SourcePatch patch) =>
-        _run.CreateDelegate<Func<ulong, bool?, bool, bool, bool, string?>>()(
-            seed, patch.Volumes, patch.IsErasure, patch.IsLeases, patch.IsBuckets);
+    public string? Run(ulong seed, SourcePatch patch) => _run(seed, patch.ScenarioOptions);
 
     /// <summary>
-    /// Loads the mutated project, and separate copies of all other product and simulator assemblies so that they do not bind to the real
-    /// one.
+    /// Loads the mutated project, and separate copies of the assemblies that depend on it, so that they do not bind to the real one. All
+    /// mutants share the other assemblies, which are therefore JIT-compiled only once.
     /// </summary>
     private sealed class MutantLoadContext(string project, byte[] core) : AssemblyLoadContext("mutant")
     {
-        protected override Assembly? Load(AssemblyName assemblyName) =>
-            assemblyName.Name == project ? LoadFromStream(new MemoryStream(core))
-            : assemblyName.Name!.StartsWith("Cairn.", StringComparison.Ordinal)
-                ? LoadFromAssemblyPath(Path.Combine(AppContext.BaseDirectory, $"{assemblyName.Name}.dll"))
-            : null;
+        protected override Assembly? Load(AssemblyName assemblyName)
+        {
+            if (assemblyName.Name == project)
+            {
+                return LoadFromStream(new MemoryStream(core));
+            }
+
+            if (DependsOnProject(assemblyName))
+            {
+                return LoadFromAssemblyPath(Path.Combine(AppContext.BaseDirectory, $"{assemblyName.Name}.dll"));
+            }
+
+            return null;
+        }
+
+        private bool DependsOnProject(AssemblyName assemblyName)
+        {
+            if (!assemblyName.Name!.StartsWith("Cairn.", StringComparison.Ordinal))
+            {
+                return false;
+            }
+
+            AssemblyName[] references = Default.LoadFromAssemblyName(assemblyName).GetReferencedAssemblies();
+            return references.Any(reference => reference.Name == project || DependsOnProject(reference));
+        }
     }
 }

@@ -9,6 +9,7 @@ public sealed record MutantSearch(SourcePatch Patch, long Histories, ulong Seed,
     public static IReadOnlyList<SourcePatch> ReadAll(string root) =>
         [.. Directory.EnumerateFiles(GetPatchDirectory(root), "*.patch").Order(StringComparer.Ordinal).Select(SourcePatch.Read)];
 
+    /// <exception cref="InvalidOperationException">The patch is out of date, or a seed also fails without it.</exception>
     public static MutantSearch Run(string root, SourcePatch patch, ulong firstSeed, long histories, int threads)
     {
         MutantCore core = MutantCore.Compile(root, patch);
@@ -42,6 +43,23 @@ public sealed record MutantSearch(SourcePatch Patch, long Histories, ulong Seed,
         var workers = Enumerable.Range(0, threads).Select(_ => new Thread(Work, 16 << 20)).ToList();
         workers.ForEach(static w => w.Start());
         workers.ForEach(static w => w.Join());
-        return new MutantSearch(patch, done, found?.Seed ?? 0, found?.What);
+        if (found is null)
+        {
+            return new MutantSearch(patch, done, Seed: 0, Found: null);
+        }
+
+        RequirePassesWithoutMutant(patch, found.Value.Seed);
+        return new MutantSearch(patch, done, found.Value.Seed, found.Value.What);
+    }
+
+    /// <summary>A seed that fails anyway, because of a bug in the product or in a checker, would seem to detect every mutant.</summary>
+    private static void RequirePassesWithoutMutant(SourcePatch patch, ulong seed)
+    {
+        string? violation = MutantEntryPoint.Run(seed, patch.ScenarioOptions);
+        if (violation is not null)
+        {
+            string replay = $"scripts/soak sim --seed {seed} {string.Join(' ', patch.ScenarioOptions)}";
+            throw new InvalidOperationException($"'{replay}' also fails without the mutant {patch.Name}: {violation}");
+        }
     }
 }

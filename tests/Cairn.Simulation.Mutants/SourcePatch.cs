@@ -1,42 +1,44 @@
 namespace Cairn.Simulation.Mutants;
 
 /// <summary>
-/// A unified diff in <c>patch -p1</c> format, preceded by a line that describes the bug it introduces. A hunk applies wherever its old
-/// lines now are. It must match exactly once, or the mutant needs to be updated.
+/// A unified diff in <c>patch -p1</c> format, preceded by a line that describes the bug it introduces, and by a line that selects the
+/// scenarios. A hunk applies wherever its old lines now are. It must match exactly once, or the mutant needs to be updated.
 /// </summary>
 public sealed class SourcePatch
 {
+    private const string ScenariosLabel = "Scenarios: ";
+
     private readonly List<Hunk> _hunks = [];
 
-    private SourcePatch(string name, string bug)
+    private SourcePatch(string name, string bug, string[] scenarioOptions)
     {
         Name = name;
         Bug = bug;
+        ScenarioOptions = scenarioOptions;
     }
 
     public string Name { get; }
 
     public string Bug { get; }
 
-    /// <summary>True if only volume scenarios can find the bug, which its name indicates. Null selects the usual mix.</summary>
-    public bool? Volumes => Name.Contains("-volume-", StringComparison.Ordinal) ? true : null;
-
-    /// <summary>Whether the bug needs an erasure-coded pool, which its name indicates.</summary>
-    public bool IsErasure => Name.Contains("-erasure-", StringComparison.Ordinal);
-
-    /// <summary>Whether the bug needs locks or watches, which its name indicates.</summary>
-    public bool IsLeases => Name.StartsWith('l');
-
-    public bool IsBuckets => Name.StartsWith('b');
+    /// <summary>The options of <c>scripts/soak sim</c> that select the scenarios in which to search for the bug.</summary>
+    public string[] ScenarioOptions { get; }
 
     public IEnumerable<string> Files => _hunks.Select(static h => h.File).Distinct();
 
+    /// <exception cref="FormatException">The second line does not select the scenarios.</exception>
     public static SourcePatch Read(string path)
     {
         string[] lines = File.ReadAllLines(path);
-        var patch = new SourcePatch(Path.GetFileNameWithoutExtension(path), lines[0]);
+        if (!lines[1].StartsWith(ScenariosLabel, StringComparison.Ordinal))
+        {
+            throw new FormatException($"the second line of {path} must start with '{ScenariosLabel}'");
+        }
+
+        string[] scenarioOptions = lines[1][ScenariosLabel.Length..].Split(' ');
+        var patch = new SourcePatch(Path.GetFileNameWithoutExtension(path), lines[0], scenarioOptions);
         string file = "";
-        foreach (string line in lines.Skip(1))
+        foreach (string line in lines.Skip(2))
         {
             if (line.StartsWith("+++ b/", StringComparison.Ordinal))
             {

@@ -5,8 +5,18 @@ namespace Cairn.Simulation;
 /// </summary>
 public static class MutantEntryPoint
 {
+    /// <param name="options">The scenario options of <c>scripts/soak sim</c>.</param>
     /// <returns>The first violation, or null if there is none.</returns>
-    public static string? Run(ulong seed, bool? volumes, bool erasure, bool leases, bool buckets) =>
-        Simulation.Run(seed, new ScenarioOverrides { Volumes = volumes, Erasure = erasure, Leases = leases, Buckets = buckets })
-            .Violations.FirstOrDefault()?.ToString();
+    /// <exception cref="ArgumentException">An option is invalid.</exception>
+    public static string? Run(ulong seed, string[] options)
+    {
+        SoakArguments? arguments = SoakArguments.Parse(options, out string error);
+        if (arguments is null)
+        {
+            throw new ArgumentException(error, nameof(options));
+        }
+
+        SimulationResult result = Simulation.Run(seed, arguments.Limits);
+        return result.Violations.FirstOrDefault()?.ToString();
+    }
 }
