@@ -36,6 +36,8 @@ IDLE_PRIORITY = ["nice", "-n", "19"]
 # The filters that select tests by their [Soak] attribute.
 REGULAR_TESTS = ["--filter-not-trait", "Suite=Soak"]
 SOAK_TESTS = ["--filter-trait", "Suite=Soak"]
+# More process tests run at once in a soak run, because they mostly wait for timers, and no other tests fill that time.
+SOAK_THREADS = 4
 TOTAL_SECONDS_MAX = 15 * 60
 # This is only a limit against hangs.
 HANG_SECONDS = 3600
@@ -116,7 +118,7 @@ def compile_projects(names):
 
 
 def install_and_compile(options):
-    """Ends the run if either fails. It lets the installation finish even then, because apt must not be interrupted."""
+    """Ends the run if either fails. A failed compilation waits for the installation, so that apt is not interrupted."""
     with ThreadPoolExecutor() as pool:
         installation = pool.submit(run_script, "install the tools", "install-tools")
         is_compiled = compile_projects(options.project)
@@ -163,8 +165,7 @@ def run_project(name, options):
     if name not in PROCESS_TESTS:
         command = LOW_PRIORITY + command
     elif options.soak:
-        # The soak tests spend more of their time waiting for timers, and no other tests fill that time.
-        command += ["--max-threads", "4"]
+        command += ["--max-threads", str(SOAK_THREADS)]
     if filters and filters != REGULAR_TESTS:
         # A selection may match nothing in some of the projects.
         command += ["--ignore-exit-code", str(NO_TESTS_RAN)]

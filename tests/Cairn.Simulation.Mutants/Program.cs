@@ -46,16 +46,27 @@ if (names.FirstOrDefault(n => !all.Any(p => p.Name.StartsWith(n, StringCompariso
 }
 
 var knownSeeds = new KnownSeeds(root);
-int hunted = 0, survived = 0;
+int hunted = 0, survived = 0, failed = 0;
 foreach (SourcePatch patch in all.Where(p => names.Count == 0 || names.Any(n => p.Name.StartsWith(n, StringComparison.Ordinal))))
 {
-    MutantSearch hunt = MutantSearch.Run(root, patch, seed ?? knownSeeds.GetFirstSeed(patch.Name), seeds, threads);
+    hunted++;
+    MutantSearch hunt;
+    try
+    {
+        hunt = MutantSearch.Run(root, patch, seed ?? knownSeeds.GetFirstSeed(patch.Name), seeds, threads);
+    }
+    catch (InvalidOperationException e)
+    {
+        Console.WriteLine($"{patch.Name,-34} FAILED: {e.Message}");
+        failed++;
+        continue;
+    }
+
     if (recordsSeeds && hunt.Found is not null)
     {
         knownSeeds.Record(patch.Name, hunt.Seed);
     }
 
-    hunted++;
     survived += hunt.Found is null ? 1 : 0;
     Console.WriteLine(hunt.Found is { } found
         ? string.Create(
@@ -64,5 +75,5 @@ foreach (SourcePatch patch in all.Where(p => names.Count == 0 || names.Any(n => 
         : string.Create(CultureInfo.InvariantCulture, $"{patch.Name,-34} SURVIVED {hunt.Histories} runs: {patch.Bug}"));
 }
 
-Console.WriteLine($"{hunted} mutants, {survived} survived");
-return survived == 0 ? 0 : 1;
+Console.WriteLine($"{hunted} mutants, {survived} survived, {failed} searches failed");
+return survived + failed == 0 ? 0 : 1;

@@ -36,6 +36,11 @@ public sealed class SourcePatch
         }
 
         string[] scenarioOptions = lines[1][ScenariosLabel.Length..].Split(' ');
+        if (SoakArguments.Parse(scenarioOptions, out string error) is null)
+        {
+            throw new FormatException($"the second line of {path} is invalid: {error}");
+        }
+
         var patch = new SourcePatch(Path.GetFileNameWithoutExtension(path), lines[0], scenarioOptions);
         string file = "";
         foreach (string line in lines.Skip(2))

@@ -16,7 +16,7 @@ public sealed record ScenarioOverrides
     /// <summary>Whether all scenarios are about volumes or none is.</summary>
     public bool? Volumes { get; init; }
 
-    /// <summary>Whether all scenarios of objects also create snapshots or none does. Disasters never do.</summary>
+    /// <summary>Whether all object scenarios also create snapshots or none does. Disasters never do.</summary>
     public bool? Snapshots { get; init; }
 
     /// <summary>Whether all scenarios are about locks and watches. Otherwise none is.</summary>

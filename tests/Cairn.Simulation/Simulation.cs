@@ -62,6 +62,9 @@ public sealed class Simulation
             simulation._violations.Add(new Violation("no daemon crashes", e.ToString()));
         }
 
+        // These come first, because they usually show the cause of the other violations.
+        simulation._violations.InsertRange(0, simulation.CheckInvariants());
+
         var volumes = scenario.Workload as VolumeWorkload;
         simulation._violations.InsertRange(0, volumes?.Violations ?? []);
         SimCluster simCluster = simulation._simCluster;
@@ -97,7 +100,6 @@ public sealed class Simulation
 
         if (!RunUntilStable(faultsEnd + _scenario.CleanWithinUs))
         {
-            _violations.AddRange(_simCluster.Peering.Check(_simCluster));
             return;
         }
 
@@ -124,18 +126,26 @@ public sealed class Simulation
         }
     }
 
+    /// <summary>Returns the violations that were observed during the run. They count even if the run has ended early.</summary>
+    private List<Violation> CheckInvariants()
+    {
+        List<IChecker> checkers = [_simCluster.Peering, _simCluster.Durability, _simCluster.Scrubs];
+        if (!_scenario.IsDisaster)
+        {
+            checkers.Add(_simCluster.Activations);
+        }
+
+        return [.. checkers.SelectMany(checker => checker.Check(_simCluster))];
+    }
+
     private IEnumerable<IChecker> GetCheckers()
     {
         if (!_scenario.IsDisaster)
         {
             yield return new LinearizabilityChecker();
             yield return new VersionChecker();
-            yield return _simCluster.Activations;
         }
 
-        yield return _simCluster.Peering;
-        yield return _simCluster.Durability;
-        yield return _simCluster.Scrubs;
         yield return _simCluster.Fences;
         yield return _simCluster.Authorization;
         yield return _simCluster.Takeovers;

@@ -60,7 +60,8 @@ public sealed class PairSimulation
             run._violations.Add(new Violation("no daemon crashes", e.ToString()));
         }
 
-        Violation[] violations = [.. run._minSize.Check(simCluster), .. simCluster.Peering.Check(simCluster), .. run._violations];
+        IChecker[] checkers = [run._minSize, simCluster.Peering, simCluster.Durability];
+        Violation[] violations = [.. checkers.SelectMany(checker => checker.Check(simCluster)), .. run._violations];
         return new SimulationResult(
             seed, [.. violations.Select(v => v with { Text = $"{v.Text} ({pair})" })], run._acknowledged.Count,
             simCluster.Events.ProcessedCount, simCluster.Events.NowUs, simCluster.Coverage, simCluster.Log);

@@ -10,6 +10,7 @@ namespace Cairn.Simulation.Checkers;
 /// Checks that peering never settles on a log that ends before a write that was acknowledged in an earlier interval. Clients would notice
 /// only if the PG also had enough members to serve them. The check does not apply if disks that held the only replica were lost.
 /// </summary>
+/// <remarks>The child of a split is checked only once it has acknowledged a write of its own.</remarks>
 public sealed class ActivationChecker : IChecker
 {
     private readonly Dictionary<PgId, Eversion> _newestAcknowledged = [];

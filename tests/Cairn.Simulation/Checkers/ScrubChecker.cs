@@ -6,7 +6,7 @@ namespace Cairn.Simulation.Checkers;
 
 /// <summary>
 /// Checks that a scrub that finds an unreadable copy also finds an intact one. <see cref="Faults.BitRotFault"/> corrupts one copy at a
-/// time, so there always is one. By the end of the run, a client has usually overwritten or repaired the object.
+/// time, so there always is one. The check cannot wait for the end of the run, because a client has usually repaired the object by then.
 /// </summary>
 public sealed class ScrubChecker : IChecker
 {

@@ -258,7 +258,10 @@ public sealed class SimShard
             string before = host.LastState;
             host.LastState = state;
             _simCluster.Peering.OnState(_simCluster, _simOsd, host.Group, before);
-            if (pg.State is Activating or Active && before != nameof(Activating))
+
+            // A PG without replicas may pass through the state Activating within one input.
+            bool hasFinishedPeering = pg.State is Activating or Active;
+            if (hasFinishedPeering && before != nameof(Activating))
             {
                 _simCluster.Activations.OnActivating(pg);
             }
