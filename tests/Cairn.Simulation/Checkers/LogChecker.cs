@@ -134,9 +134,13 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
     /// <summary>Finds the requests that a running PG recognizes as duplicates, but would execute again after a restart.</summary>
     private static IEnumerable<string> FindUnstoredDups(PgLog running, PgLog stored)
     {
+        List<DupEntry> storedDups = stored.ListDups();
         foreach (DupEntry dup in running.ListDups())
         {
-            if (dup.Request != default && !stored.TryFindRequest(dup.Request, out _))
+            // The store trims dups by version and the PG by count, so they can disagree about the oldest. A log that knows that it has
+            // dropped requests rejects a resend that may be one of them.
+            bool isTrimmed = stored.HasUntrackedRequests && storedDups.Count > 0 && dup.Version < storedDups[0].Version;
+            if (dup.Request != default && !isTrimmed && !stored.TryFindRequest(dup.Request, out _))
             {
                 yield return $"a restart would forget that request {dup.Request} was executed as {dup.Version}";
             }
