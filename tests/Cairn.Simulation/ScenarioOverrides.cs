@@ -1,3 +1,6 @@
+using System.Globalization;
+using System.Text;
+
 namespace Cairn.Simulation;
 
 /// <summary>The parts of a scenario that are specified instead of derived from the seed, for soak runs with a different mix.</summary>
@@ -38,16 +41,66 @@ public sealed record ScenarioOverrides
     public int? Seconds { get; init; }
 
     /// <summary>Formats the overrides as arguments of <c>scripts/soak sim</c>.</summary>
-    public override string ToString() => string.Concat(
-        Osds is { } osds ? FormattableString.Invariant($" --osds {osds}") : "",
-        Faults.Count > 0 ? $" --faults {string.Join(',', Faults)}" : "",
-        Disaster is { } disaster ? $" --disasters {(disaster ? "all" : "none")}" : "",
-        Volumes is { } volumes ? $" --volumes {(volumes ? "all" : "none")}" : "",
-        Snapshots is { } snapshots ? $" --snapshots {(snapshots ? "all" : "none")}" : "",
-        Leases ? " --leases all" : "",
-        Buckets ? " --buckets all" : "",
-        Pairs ? " --pairs all" : "",
-        Erasure is { } erasure ? $" --erasure {(erasure ? "all" : "none")}" : "",
-        IsHalfErasure ? " --erasure half" : "",
-        Seconds is { } seconds ? FormattableString.Invariant($" --seconds {seconds}") : "");
+    public override string ToString()
+    {
+        var options = new StringBuilder();
+        if (Osds is not null)
+        {
+            options.Append(CultureInfo.InvariantCulture, $" --osds {Osds}");
+        }
+
+        if (Faults.Count > 0)
+        {
+            options.Append($" --faults {string.Join(',', Faults)}");
+        }
+
+        if (Disaster is not null)
+        {
+            options.Append($" --disasters {FormatSelection(Disaster.Value)}");
+        }
+
+        if (Volumes is not null)
+        {
+            options.Append($" --volumes {FormatSelection(Volumes.Value)}");
+        }
+
+        if (Snapshots is not null)
+        {
+            options.Append($" --snapshots {FormatSelection(Snapshots.Value)}");
+        }
+
+        if (Leases)
+        {
+            options.Append(" --leases all");
+        }
+
+        if (Buckets)
+        {
+            options.Append(" --buckets all");
+        }
+
+        if (Pairs)
+        {
+            options.Append(" --pairs all");
+        }
+
+        if (Erasure is not null)
+        {
+            options.Append($" --erasure {FormatSelection(Erasure.Value)}");
+        }
+
+        if (IsHalfErasure)
+        {
+            options.Append(" --erasure half");
+        }
+
+        if (Seconds is not null)
+        {
+            options.Append(CultureInfo.InvariantCulture, $" --seconds {Seconds}");
+        }
+
+        return options.ToString();
+    }
+
+    private static string FormatSelection(bool selectsAll) => selectsAll ? "all" : "none";
 }
