@@ -12,6 +12,8 @@ if (arguments is null)
     return 2;
 }
 
+const int RunsPerProgressLine = 250;
+
 var clock = Stopwatch.StartNew();
 var coverage = new CoverageCounts();
 ulong next = arguments.FirstSeed;
@@ -74,6 +76,11 @@ void Work()
             {
                 failures++;
                 SeedReport.Write(result, arguments.Limits, arguments.ReportDirectory);
+            }
+
+            if (histories % RunsPerProgressLine == 0)
+            {
+                Console.Error.WriteLine($"{histories} runs after {clock.Elapsed.TotalSeconds:F0} s; {failures} failed");
             }
         }
     }

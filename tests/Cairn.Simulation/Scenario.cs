@@ -94,6 +94,7 @@ public sealed partial record Scenario
         };
         scenario = random.NextBool(0.15) ? WithShortLog(scenario, random) : scenario;
         scenario = isErasure ? WithErasureCoding(scenario, new SeededRandom(seed ^ 0xec0de), limits) : scenario;
+        scenario = WithLateActivations(scenario, new SeededRandom(seed ^ 0x1a7e), limits);
         return scenario with
         {
             Cluster = WithMapTrimming(scenario.Cluster, random) with { ResetShare = random.NextBool(0.6) ? 0.2 : 0 },
@@ -140,6 +141,25 @@ public sealed partial record Scenario
             MonitorMapsMin = monitorsTrim ? kept : cluster.MonitorMapsMin,
             MonitorMapsMax = monitorsTrim && random.NextBool(0.5) ? kept * 2 : cluster.MonitorMapsMax,
         };
+    }
+
+    /// <summary>Adds late activations to some of the scenarios in which PGs both move and split.</summary>
+    private static Scenario WithLateActivations(Scenario scenario, SeededRandom random, ScenarioOverrides limits)
+    {
+        bool isWanted = limits.Faults.Contains(nameof(LateActivationFault));
+        if (limits.Faults.Count == 0)
+        {
+            bool movesAndSplits = scenario.Faults.OfType<OsdAdminFault>().Any() && scenario.Faults.OfType<PgSplitFault>().Any();
+            isWanted = movesAndSplits && random.NextBool(0.2);
+        }
+
+        if (!isWanted)
+        {
+            return scenario;
+        }
+
+        var fault = new LateActivationFault(random.NextInRange(3_000_000, 10_000_000));
+        return scenario with { Faults = [.. scenario.Faults, fault] };
     }
 
     /// <summary>These faults use a separate generator, so that runs without them are unaffected.</summary>
