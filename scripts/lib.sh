@@ -22,6 +22,8 @@ fail() {
 install_packages() {
     command -v apt-get >/dev/null || fail "cannot install $*: apt-get is not available"
     local sudo=() install=(env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@")
+    # Another script may be installing packages at the same time.
+    install+=(-o DPkg::Lock::Timeout=1800)
     [ "$(id -u)" = 0 ] || sudo=(sudo)
     echo "installing $*"
     { "${sudo[@]}" "${install[@]}" 2>/dev/null || { "${sudo[@]}" apt-get update -qq && "${sudo[@]}" "${install[@]}"; }; } >/dev/null ||
@@ -116,6 +118,10 @@ tune_dotnet_for_short_runs() {
     # Otherwise the runtime maps and unmaps memory for every method that it compiles.
     export DOTNET_EnableWriteXorExecute=0
 }
+
+# Most of what a test allocates is garbage once 128 MiB (in hexadecimal) have been allocated. The runtime reads this setting only from the
+# environment. Native executables read it too, so it is not for tests that start daemons.
+collect_garbage_rarely() { export DOTNET_GCgen0size=8000000; }
 
 # msbuild PROJECT [ARGUMENT]...: restores and builds the Release configuration.
 msbuild() (

@@ -33,6 +33,8 @@ TEST_HOST = ROOT / "tests/Cairn.TestHost/bin/Release/net10.0/Cairn.TestHost"
 NATIVE_BUILD = "native executable"
 LOW_PRIORITY = ["nice", "-n", "10"]
 IDLE_PRIORITY = ["nice", "-n", "19"]
+# The in-process tests use the setting of collect_garbage_rarely in lib.sh. Real daemons would inherit it from the process tests.
+RARE_COLLECTIONS = ["env", "DOTNET_GCgen0size=8000000"]
 # The filters that select tests by their [Soak] attribute.
 REGULAR_TESTS = ["--filter-not-trait", "Suite=Soak"]
 SOAK_TESTS = ["--filter-trait", "Suite=Soak"]
@@ -119,8 +121,12 @@ def compile_projects(names):
 
 def install_and_compile(options):
     """Ends the run if either fails. A failed compilation waits for the installation, so that apt is not interrupted."""
+    tool_options = []
+    if options.soak or options.test_arguments:
+        tool_options.append("--soak")
+
     with ThreadPoolExecutor() as pool:
-        installation = pool.submit(run_script, "install the tools", "install-tools")
+        installation = pool.submit(run_script, "install the tools", "install-tools", *tool_options)
         is_compiled = compile_projects(options.project)
     if not is_compiled or not installation.result():
         sys.exit(1)
@@ -163,7 +169,7 @@ def run_project(name, options):
                "--xunit-diagnostics", "on", "--results-directory", LOGS, "--report-xunit-xml",
                "--report-xunit-xml-filename", get_report(name).name]
     if name not in PROCESS_TESTS:
-        command = LOW_PRIORITY + command
+        command = LOW_PRIORITY + RARE_COLLECTIONS + command
     elif options.soak:
         command += ["--max-threads", str(SOAK_THREADS)]
     if filters and filters != REGULAR_TESTS:
@@ -176,7 +182,7 @@ def run_in_host(names, priority=()):
     """Runs projects in one process. If that process dies, the current project fails, and the others continue in a new process."""
     results = []
     log = LOGS / f"host-{names[0]}.log"
-    command = [*SUPERVISOR, *priority, TEST_HOST, LOGS, *names]
+    command = [*SUPERVISOR, *priority, *RARE_COLLECTIONS, TEST_HOST, LOGS, *names]
     with log.open("w") as errors:
         process = subprocess.Popen(command, cwd=LOGS, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
     for line in process.stdout:

@@ -8,6 +8,7 @@ namespace Cairn.Cluster.Tests;
 /// The library, the striper, the CLI and gRPC agree on what a name refers to. Each of them either reads, replaces and removes another's
 /// file in its entirety, or refuses to.
 /// </summary>
+[Soak]
 public sealed class OneObjectTests(ObjectToolsFixture tools) : IClassFixture<ObjectToolsFixture>
 {
     private const int Piece = StripedObject.ObjectSize;
@@ -60,7 +61,6 @@ public sealed class OneObjectTests(ObjectToolsFixture tools) : IClassFixture<Obj
 
     [Theory]
     [MemberData(nameof(Writers))]
-    [Soak]
     public async Task Each_tool_removes_the_file_of_another_completely_or_not_at_all(string writer)
     {
         await Task.WhenAll(tools.Readers.Select(async other =>

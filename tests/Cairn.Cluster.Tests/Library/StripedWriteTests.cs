@@ -12,6 +12,7 @@ public sealed class StripedWriteTests(SharedCluster shared)
     [Theory]
     [InlineData("edits")]
     [InlineData("edits-ec", "--erasure", "2+1")]
+    [Soak]
     public async Task Writes_appends_and_truncations_match_a_memory_stream(string name, params string[] options)
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), name, options);

@@ -69,6 +69,7 @@ public sealed class GatewayProcessTests(GatewayFixture s3) : IAsyncLifetime
     }
 
     [Fact]
+    [Soak]
     public async Task A_key_is_linearizable_while_gateways_and_OSDs_are_killed()
     {
         ConcurrentBag<(int Key, KeyRequest Request)> history = [];

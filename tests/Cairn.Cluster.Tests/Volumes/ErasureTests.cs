@@ -75,6 +75,7 @@ public sealed class ErasureTests(ErasureTests.Fixture volumes) : IClassFixture<E
     [Theory]
     [InlineData(0)] // The primary's own.
     [InlineData(1)]
+    [Soak]
     public async Task A_read_returns_the_right_data_despite_a_corrupt_shard_and_repairs_it(int shard)
     {
         await using CairnClient client = await Cluster.ConnectAsync();

@@ -76,7 +76,7 @@ public class ConnectionLimitTests : IDisposable
     }
 
     [Fact]
-    public async Task Thousands_of_connections_work_concurrently_and_idle_ones_use_little_memory()
+    public virtual async Task Thousands_of_connections_work_concurrently_and_idle_ones_use_little_memory()
     {
         const int Count = 2000;
         // Handshakes are CPU-intensive, so running all of them concurrently would only make them wait for each other.

@@ -17,7 +17,13 @@ public sealed class LocalDataConnectionTests() : DataConnectionTests(localSocket
 public sealed class LocalEventLoopTests() : EventLoopTests(localSockets: true);
 
 /// <inheritdoc cref="LocalDataConnectionTests"/>
-public sealed class LocalConnectionLimitTests() : ConnectionLimitTests(localSockets: true);
+public sealed class LocalConnectionLimitTests() : ConnectionLimitTests(localSockets: true)
+{
+    [Fact]
+    [Soak]
+    public override Task Thousands_of_connections_work_concurrently_and_idle_ones_use_little_memory() =>
+        base.Thousands_of_connections_work_concurrently_and_idle_ones_use_little_memory();
+}
 
 public sealed class LocalSocketTests : IDisposable
 {
