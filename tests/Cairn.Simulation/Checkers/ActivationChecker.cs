@@ -13,26 +13,27 @@ namespace Cairn.Simulation.Checkers;
 /// <remarks>The child of a split is checked only once it has acknowledged a write of its own.</remarks>
 public sealed class ActivationChecker : IChecker
 {
-    private readonly Dictionary<PgId, Eversion> _newestAcknowledged = [];
+    private readonly Dictionary<PgId, Acknowledgement> _newestAcknowledged = [];
     private Violation? _first;
 
     public IEnumerable<Violation> Check(SimCluster simCluster) => _first is null ? [] : [_first];
 
-    public void OnReply(PgId pg, OsdOp request, OsdOpReply reply)
+    internal void OnReply(PgCore primary, OsdOp request, OsdOpReply reply)
     {
+        PgId pg = primary.Id.WithoutShard;
         bool isAcknowledgedWrite = reply.Status == OpStatus.Ok && request.Steps.Any(static step => step.IsWrite);
-        if (isAcknowledgedWrite && reply.Version > _newestAcknowledged.GetValueOrDefault(pg.WithoutShard))
+        if (isAcknowledgedWrite && reply.Version > _newestAcknowledged.GetValueOrDefault(pg).Version)
         {
-            _newestAcknowledged[pg.WithoutShard] = reply.Version;
+            _newestAcknowledged[pg] = new Acknowledgement(reply.Version, primary.Interval.Since);
         }
     }
 
     internal void OnActivating(PgCore primary)
     {
-        Eversion acknowledged = _newestAcknowledged.GetValueOrDefault(primary.Id.WithoutShard);
+        (Eversion acknowledged, Epoch interval) = _newestAcknowledged.GetValueOrDefault(primary.Id.WithoutShard);
 
         // A primary that is behind on maps may still be peering in an interval that has already been replaced.
-        bool isFromEarlierInterval = acknowledged.Epoch < primary.Interval.Since;
+        bool isFromEarlierInterval = interval < primary.Interval.Since;
         if (isFromEarlierInterval && primary.Log.Head < acknowledged)
         {
             _first ??= new Violation(
@@ -40,4 +41,9 @@ public sealed class ActivationChecker : IChecker
                 $"{primary.Whoami} activates pg {primary.Id} in {primary.Interval.Since} at {primary.Log.Head}, before {acknowledged}");
         }
     }
+
+    /// <param name="Interval">
+    /// The first epoch of the interval in which the reply was sent. For a resent request, this may be later than the write's own interval.
+    /// </param>
+    private readonly record struct Acknowledgement(Eversion Version, Epoch Interval);
 }

@@ -94,7 +94,7 @@ public sealed class EffectExecutor(SimCluster simCluster, SimOsd simOsd, SimOsdP
             case ReplyToClient s:
                 CountRejection(s.Reply);
                 OpArrival request = simCluster.Requests[(int)s.ConnectionToken];
-                simCluster.Activations.OnReply(pg, request.Op, s.Reply);
+                simCluster.Activations.OnReply(host.Group.Core, request.Op, s.Reply);
                 SendReply(request, s.Reply);
                 break;
             case DropClientOp s:
