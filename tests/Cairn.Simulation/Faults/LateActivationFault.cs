@@ -15,6 +15,8 @@ public sealed class LateActivationFault(long meanGapUs) : RepeatedFault(meanGapU
     private const uint PgNumMax = 16;
     private const long PollIntervalUs = 1_000;
     private const long PollDurationUs = 1_000_000;
+    private const long DelayMinUs = 500_000;
+    private const long DelayMaxUs = 2_000_000;
 
     public override void Heal(SimCluster simCluster) => simCluster.Network.ClearDelays();
 
@@ -27,7 +29,10 @@ public sealed class LateActivationFault(long meanGapUs) : RepeatedFault(meanGapU
         }
 
         OsdId replaced = random.Pick(simCluster.Osds).Id;
-        long delayUs = random.NextInRange(500_000, 2_000_000);
+        long delayUs = random.NextInRange(DelayMinUs, DelayMaxUs);
+
+        // The primary must send its message before the next interval begins, and the split must be complete when the message arrives.
+        long splitAfterUs = delayUs / 8;
         simCluster.Monitor.Submit(SimCommands.MarkOut(replaced));
         Poll();
 
@@ -36,9 +41,7 @@ public sealed class LateActivationFault(long meanGapUs) : RepeatedFault(meanGapU
             if (FindNextActivation(simCluster) is (SimOsd primary, SimOsd member))
             {
                 DelayLink(simCluster, primary, member, delayUs);
-
-                // The primary must send its message before the next interval begins.
-                simCluster.Events.Schedule(delayUs / 8, MoveBackAndSplit);
+                simCluster.Events.Schedule(splitAfterUs, MoveBackAndSplit);
             }
             else if (simCluster.Events.NowUs < deadlineUs)
             {
