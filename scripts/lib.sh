@@ -119,14 +119,14 @@ tune_dotnet_for_short_runs() {
     export DOTNET_EnableWriteXorExecute=0
 }
 
-# Most of what a test allocates is garbage once 128 MiB (in hexadecimal) have been allocated. The runtime reads this setting only from the
+# Most of what a test allocates is garbage once 128 MiB have been allocated. The runtime reads this hexadecimal setting only from the
 # environment. Native executables read it too, so it is not for tests that start daemons.
 collect_garbage_rarely() { export DOTNET_GCgen0size=8000000; }
 
 # msbuild PROJECT [ARGUMENT]...: restores and builds the Release configuration.
 msbuild() (
     tune_dotnet_for_short_runs
-    # The compilers keep most of what they allocate, so a few large collections are cheapest: one for every 256 MiB.
+    # The compilers keep most of what they allocate, so a few large collections are cheapest: one for every 128 to 256 MiB.
     export DOTNET_gcConcurrent=0 DOTNET_GCDynamicAdaptationMode=0 DOTNET_GCgen0size=10000000
     dotnet msbuild -restore -p:Configuration=Release -m -v:quiet -nologo -tl:off "$@"
 )

@@ -121,8 +121,10 @@ def compile_projects(names):
 
 def install_and_compile(options):
     """Ends the run if either fails. A failed compilation waits for the installation, so that apt is not interrupted."""
+    may_run_soak_tests = options.soak or options.test_arguments
+    runs_cluster_tests = not options.project or "Cairn.Cluster.Tests" in options.project
     tool_options = []
-    if options.soak or options.test_arguments:
+    if may_run_soak_tests and runs_cluster_tests:
         tool_options.append("--soak")
 
     with ThreadPoolExecutor() as pool:
