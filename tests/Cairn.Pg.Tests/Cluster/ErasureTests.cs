@@ -112,6 +112,28 @@ public sealed class ErasureTests
         Assert.Equal(("active+clean", 0), (Stats.State, Stats.ScrubErrors));
     }
 
+    [Fact]
+    public void The_commit_point_of_an_earlier_interval_does_not_discard_an_acknowledged_write()
+    {
+        var stale = new CommitPoint(new Epoch(1), Eversion.Zero);
+        _cluster.MessageFilter = (from, to, message) =>
+        {
+            if (message is not PgNotify { LastCommitPoint: null } notify)
+            {
+                return true;
+            }
+
+            _cluster.Send(from, to, notify with { LastCommitPoint = stale });
+            return false;
+        };
+
+        var before = _cluster.Osds[0].Store.Content;
+        _cluster.Write("a", "newer");
+        RestartAll(() => _cluster.Osds[0].Store.LoseWritesSince(before));
+
+        Assert.Equal("newer", _cluster.Read("a"));
+    }
+
     [Theory]
     [InlineData(0, 1)]
     [InlineData(1, 3)]

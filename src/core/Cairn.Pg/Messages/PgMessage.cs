@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Backends.Erasure;
 using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Log;
@@ -57,6 +58,9 @@ public readonly record struct LeaseBound(OsdId Holder, long RemainingMs);
 public sealed record PgNotify(PgInfo Info, PastIntervals PastIntervals, IReadOnlyList<LeaseBound> Leases) : VersionedPgMessage
 {
     public override bool CreatesPg => !Info.IsEmpty;
+
+    /// <summary>The commit point of the latest interval for which the sender knows it. Only erasure-coded PGs have one.</summary>
+    public CommitPoint? LastCommitPoint { get; init; }
 }
 
 /// <summary>A replica's log and missing set, sent to the primary.</summary>

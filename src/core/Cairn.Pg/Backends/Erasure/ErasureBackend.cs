@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Erasure;
+using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
@@ -35,6 +36,9 @@ internal sealed class ErasureBackend : PoolBackend
 
     /// <summary>The newest write that another shard has reported as applied.</summary>
     private Eversion _appliedElsewhere;
+
+    /// <summary>The commit point of the latest interval that this shard has led, or that another shard has reported.</summary>
+    private CommitPoint? _lastCommitPoint;
     private ulong _appliedInInput;
     private long _polledAtMs;
     private bool _isRoutingDeferred;
@@ -74,8 +78,11 @@ internal sealed class ErasureBackend : PoolBackend
     public override IEnumerable<MissingItem> Unfound =>
         Locator.Missing.Where(m => Locator.FindRecoverySources(m.Object, m.Need).Count == 0);
 
-    public override ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies) => ShardChoice.Calculate(
-        copies, _pg.Whoami, _pg.Interval, _pg.Pool, _appliedElsewhere > _pending.LastApplied ? _appliedElsewhere : _pending.LastApplied);
+    public override ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies)
+    {
+        Eversion applied = _appliedElsewhere > _pending.LastApplied ? _appliedElsewhere : _pending.LastApplied;
+        return ShardChoice.Calculate(copies, _pg.Whoami, _pg.Interval, _pg.Pool, applied, _lastCommitPoint);
+    }
 
     /// <summary>An object is written again only after its previous write has been committed.</summary>
     public override void OnLogMerged(StoreTransaction transaction, LogMergeResult result)
@@ -89,8 +96,12 @@ internal sealed class ErasureBackend : PoolBackend
     }
 
     public override void SplitOut(
-        PoolBackend child, Func<ObjectId, bool> belongsToChild, StoreTransaction childTransaction, StoreTransaction parentTransaction) =>
-        _pending.SplitOut(((ErasureBackend)child)._pending, belongsToChild, childTransaction, parentTransaction);
+        PoolBackend child, Func<ObjectId, bool> belongsToChild, StoreTransaction childTransaction, StoreTransaction parentTransaction)
+    {
+        var childBackend = (ErasureBackend)child;
+        childBackend._lastCommitPoint = _lastCommitPoint;
+        _pending.SplitOut(childBackend._pending, belongsToChild, childTransaction, parentTransaction);
+    }
 
     public override void EndInterval()
     {
@@ -137,11 +148,22 @@ internal sealed class ErasureBackend : PoolBackend
         }
     }
 
-    public override PgMessage Address(PeerId to, PgMessage message) => message with
+    public override PgMessage Address(PeerId to, PgMessage message)
     {
-        Pg = _pg.Id with { Shard = to.Shard }, FromShard = _pg.Id.Shard,
-        CommittedThrough = message is PgNotify ? _pending.LastApplied : _pg.IsActive ? _committed : null,
-    };
+        PgId receiver = _pg.Id with { Shard = to.Shard };
+        if (message is PgNotify notify)
+        {
+            return notify with
+            {
+                Pg = receiver,
+                FromShard = _pg.Id.Shard,
+                CommittedThrough = _pending.LastApplied,
+                LastCommitPoint = _lastCommitPoint,
+            };
+        }
+
+        return message with { Pg = receiver, FromShard = _pg.Id.Shard, CommittedThrough = _pg.IsActive ? _committed : null };
+    }
 
     public override bool TryIntercept(PeerId from, PgMessage message)
     {
@@ -161,8 +183,9 @@ internal sealed class ErasureBackend : PoolBackend
             case ShardReadReply reply:
                 Reader.OnReply(reply);
                 break;
-            case PgNotify { CommittedThrough: { } applied }:
+            case PgNotify { CommittedThrough: { } applied } notify:
                 _appliedElsewhere = applied > _appliedElsewhere ? applied : _appliedElsewhere;
+                LearnCommitPoint(notify.LastCommitPoint);
                 return false;
             case CommitPoll when _pg.IsActive:
                 _pg.Send(from, message with { Epoch = _pg.Map.Epoch });
@@ -274,6 +297,7 @@ internal sealed class ErasureBackend : PoolBackend
     {
         StoreTransaction transaction = new();
         _committed = _committed > version ? _committed : version;
+        _lastCommitPoint = new CommitPoint(_pg.Interval.Since, _committed.Value);
         if (_pending.Commit(transaction, _committed.Value))
         {
             _appliedInInput = _pg.InputSerial;
@@ -335,6 +359,19 @@ internal sealed class ErasureBackend : PoolBackend
         // The primary must not break a tie. Rebuilt shards get their attributes from it, so its damage is the most likely to spread.
         bool canRepair = Locator.HasEnoughShards(good) && !ScrubMapComparer.IsTied(metadata.Values);
         return new InconsistentObject(id, canRepair ? good[0] : (PeerId?)null, found?.Version ?? copies.First().Value.Version, errors);
+    }
+
+    private void LearnCommitPoint(CommitPoint? reported)
+    {
+        if (reported is not { } point)
+        {
+            return;
+        }
+
+        if (_lastCommitPoint is not { } known || point.Interval > known.Interval)
+        {
+            _lastCommitPoint = point;
+        }
     }
 
     /// <summary>

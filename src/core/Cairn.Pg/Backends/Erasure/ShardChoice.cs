@@ -16,13 +16,27 @@ namespace Cairn.Pg.Backends.Erasure;
 internal static class ShardChoice
 {
     /// <param name="applied">The newest write that any shard is known to have applied.</param>
+    /// <param name="commitPoint">The commit point of the latest interval for which it is known, if any.</param>
     /// <returns>Null if fewer than k shards can serve.</returns>
     public static ActingChoice? Calculate(
-        IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, PeerId whoami, Interval interval, Pool pool, Eversion applied)
+        IReadOnlyList<(PeerId Osd, PgInfo Info)> copies,
+        PeerId whoami,
+        Interval interval,
+        Pool pool,
+        Eversion applied,
+        CommitPoint? commitPoint)
     {
         (Epoch Epoch, Epoch Interval) started = ActingChoice.GetMaxLastEpochStarted(copies);
         (PeerId Osd, PgInfo Info)[] current = [.. copies.Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= started.Epoch)];
-        Eversion kept = FindNewestWriteToKeep(current, pool.MinSize, applied);
+
+        // A commit point counts only if it belongs to the latest activation, and is final only once that interval has ended.
+        Eversion? lastAcknowledged = null;
+        if (commitPoint is { } point && point.Interval == started.Interval && point.Interval < interval.Since)
+        {
+            lastAcknowledged = point.Version;
+        }
+
+        Eversion kept = FindNewestWriteToKeep(current, pool.MinSize, applied, lastAcknowledged);
         (PeerId authority, PgInfo? best) = current.Where(c => c.Info.LastUpdate >= kept)
             .OrderBy(static c => c.Info.LastUpdate).ThenBy(static c => c.Info.LogTail).ThenBy(c => c.Osd != whoami)
             .ThenBy(static c => c.Osd)
@@ -50,14 +64,27 @@ internal static class ShardChoice
 
     /// <summary>
     /// An applied write cannot be discarded. A write that min_size shards have is as durable as one that a degraded PG acknowledges, and
-    /// keeping it has the same result as if the other shards had started later.
+    /// keeping it has the same result as if the other shards had started later. But its object then has less redundancy until those
+    /// shards are recovered, so it is kept only if it may have been acknowledged.
     /// </summary>
-    private static Eversion FindNewestWriteToKeep((PeerId Osd, PgInfo Info)[] current, int minSize, Eversion applied)
+    private static Eversion FindNewestWriteToKeep(
+        (PeerId Osd, PgInfo Info)[] current, int minSize, Eversion applied, Eversion? lastAcknowledged)
     {
         bool IsDurable(Eversion version) => current.Where(c => c.Info.LastComplete >= version).Select(static c => c.Osd).ToList() is var all
             && Math.Min(all.DistinctBy(static c => c.Shard).Count(), all.DistinctBy(static c => c.Osd).Count()) >= minSize;
-        return current.Select(static c => c.Info.LastUpdate).Where(IsDurable)
-            .Append(current.Any(c => c.Info.LastUpdate >= applied) ? applied : Eversion.Zero).Max();
+
+        Eversion kept = current.Select(static c => c.Info.LastUpdate).Where(IsDurable).Append(Eversion.Zero).Max();
+        if (lastAcknowledged is { } limit && limit < kept)
+        {
+            kept = limit;
+        }
+
+        if (applied > kept && current.Any(c => c.Info.LastUpdate >= applied))
+        {
+            return applied;
+        }
+
+        return kept;
     }
 
     /// <summary>

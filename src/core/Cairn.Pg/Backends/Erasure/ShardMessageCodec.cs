@@ -25,12 +25,19 @@ internal static class ShardMessageCodec
         {
             writer.WriteBytes(entry.Signature);
         }
+
+        WriteCommitPoint(writer, (message as PgNotify)?.LastCommitPoint);
     }
 
-    public static Header ReadHeader(ref ByteReader reader) => new(
-        new ShardId(reader.ReadCount(ShardId.MaxCount - 1)),
-        ReadList(ref reader, PgCodec.ReadEversion) is [var committed] ? committed : null,
-        ReadList(ref reader, PgCodec.ReadEversion), ReadList(ref reader, static (ref r) => r.ReadBytes().ToArray()));
+    public static Header ReadHeader(ref ByteReader reader)
+    {
+        var from = new ShardId(reader.ReadCount(ShardId.MaxCount - 1));
+        Eversion? committed = ReadList(ref reader, PgCodec.ReadEversion) is [var only] ? only : null;
+        List<Eversion> pending = ReadList(ref reader, PgCodec.ReadEversion);
+        List<byte[]> signatures = ReadList(ref reader, static (ref r) => r.ReadBytes().ToArray());
+        CommitPoint? commitPoint = ReadCommitPoint(ref reader);
+        return new Header(from, committed, pending, signatures, commitPoint);
+    }
 
     /// <returns>False if replicated PGs have this message too.</returns>
     public static bool TryEncode(PgMessage message, ByteWriter writer, ICollection<ReadOnlyMemory<byte>> payload)
@@ -86,6 +93,31 @@ internal static class ShardMessageCodec
         _ => null,
     };
 
+    private static void WriteCommitPoint(ByteWriter writer, CommitPoint? commitPoint)
+    {
+        if (commitPoint is not { } point)
+        {
+            writer.WriteByte(0);
+            return;
+        }
+
+        writer.WriteByte(1);
+        writer.WriteVarUInt(point.Interval.Value);
+        PgCodec.Write(writer, point.Version);
+    }
+
+    private static CommitPoint? ReadCommitPoint(ref ByteReader reader)
+    {
+        if (reader.ReadCount(1) == 0)
+        {
+            return null;
+        }
+
+        Epoch interval = PgCodec.ReadEpoch(ref reader);
+        Eversion version = PgCodec.ReadEversion(ref reader);
+        return new CommitPoint(interval, version);
+    }
+
     private static void WriteVersions(ByteWriter writer, IReadOnlyCollection<Eversion> versions)
     {
         writer.WriteVarUInt((ulong)versions.Count);
@@ -106,11 +138,13 @@ internal static class ShardMessageCodec
         return list;
     }
 
-    public sealed record Header(ShardId From, Eversion? Committed, List<Eversion> Pending, List<byte[]> Signatures)
+    public sealed record Header(
+        ShardId From, Eversion? Committed, List<Eversion> Pending, List<byte[]> Signatures, CommitPoint? CommitPoint)
     {
         public PgMessage ApplyTo(PgMessage message) => (message switch
         {
             PgLogReply reply => reply with { Pending = Pending },
+            PgNotify notify => notify with { LastCommitPoint = CommitPoint },
             ScrubMap map =>
                 map with { Entries = [.. map.Entries.Zip(Signatures, static (entry, bytes) => entry with { Signature = bytes })] },
             _ => message,
