@@ -137,6 +137,32 @@ public sealed class CrashTests
         Assert.Equal((last.Epoch, 21), (map.Epoch.Value, map.Osds.Count(o => o is not null)));
     }
 
+    [Fact]
+    [Soak]
+    public async Task A_monitor_without_a_leader_ends_subscriptions_and_serves_new_maps_once_the_quorum_is_back()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(3);
+        uint epoch = (await quorum.WaitForMapAsync("a", atLeast: 1)).Epoch.Value;
+        Task<Cairn.Maps.OsdMap> nextMap = quorum.WaitForMapAsync("a", atLeast: epoch + 1);
+        quorum.Kill("b");
+        quorum.Kill("c");
+
+        using AsyncServerStreamingCall<MapUpdate> maps = quorum.GetClient("a").SubscribeMaps(
+            new SubscribeMapsRequest(), deadline: DateTime.UtcNow + Hang.Limit);
+        RpcException end = await Assert.ThrowsAsync<RpcException>(async () =>
+        {
+            while (await maps.ResponseStream.MoveNext(CancellationToken.None))
+            {
+                // The monitor still sends the maps that it has.
+            }
+        });
+        Assert.Equal(StatusCode.Unavailable, end.StatusCode);
+
+        quorum.Start("b");
+        await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+        Assert.True((await nextMap).Epoch.Value > epoch);
+    }
+
     /// <summary>
     /// Otherwise it would apply no more entries, and its callers would wait forever. After a restart, there may be free space again.
     /// </summary>

@@ -393,8 +393,23 @@ internal sealed class TestQuorum : IDisposable
     public async Task<Cairn.Maps.OsdMap> WaitForMapAsync(string name, uint atLeast = 0)
     {
         await WaitUntilListeningAsync(name);
-        using AsyncServerStreamingCall<MapUpdate> maps = GetClient(name).SubscribeMaps(
-            new SubscribeMapsRequest(), deadline: DateTime.UtcNow + Hang.Limit);
+        DateTime deadline = DateTime.UtcNow + Hang.Limit;
+        while (true)
+        {
+            try
+            {
+                return await SubscribeUntilAsync(name, atLeast, deadline);
+            }
+            catch (RpcException e) when (e.Status.Detail.Contains("out of quorum", StringComparison.Ordinal))
+            {
+                // A monitor ends its subscriptions every few seconds while it has no leader. A real client subscribes again, too.
+            }
+        }
+    }
+
+    private async Task<Cairn.Maps.OsdMap> SubscribeUntilAsync(string name, uint atLeast, DateTime deadline)
+    {
+        using AsyncServerStreamingCall<MapUpdate> maps = GetClient(name).SubscribeMaps(new SubscribeMapsRequest(), deadline: deadline);
         Cairn.Maps.OsdMap? map = null;
         while (map is null || map.Epoch.Value < atLeast)
         {
