@@ -20,8 +20,11 @@ public sealed class OsdServiceTests
 
         string leader = await quorum.WaitForLeaderAsync();
         string follower = quorum.Names.First(n => n != leader);
-        using AsyncServerStreamingCall<MapUpdate> stream = quorum.GetClient(follower).SubscribeMaps(new SubscribeMapsRequest());
-        OsdMap map = await WaitForMapAsync(stream, null, m => m.IsUp(new OsdId(3)));
+        OsdMap map = await quorum.WaitForMapAsync(follower, m => m.IsUp(new OsdId(3)));
+
+        // These subscriptions start first, so that the changes reach them as incremental maps.
+        Task<OsdMap> markedDown = quorum.WaitForMapAsync(follower, m => !m.IsUp(new OsdId(0)));
+        Task<OsdMap> markedOut = quorum.WaitForMapAsync(follower, m => m.GetOsd(new OsdId(0)) is { In: false, AutoOut: true });
 
         OsdFailureRequest report = new() { Reporter = 1, ReporterUpFrom = map.GetOsd(new OsdId(1))!.UpFrom.Value };
         report.Failures.Add(new OsdFailureRequest.Types.Failure
@@ -31,11 +34,11 @@ public sealed class OsdServiceTests
             Kind = FailureKind.ProcessGone,
         });
         await quorum.GetClient(follower, "osd.1").OsdFailureAsync(report);
-        map = await WaitForMapAsync(stream, map, m => !m.IsUp(new OsdId(0)));
-        map = await WaitForMapAsync(stream, map, m => m.GetOsd(new OsdId(0)) is { In: false, AutoOut: true });
+        await markedDown;
+        await markedOut;
 
         await quorum.GetClient(follower, "osd.0").OsdBootAsync(quorum.CreateBootRequest(0, 2));
-        await WaitForMapAsync(stream, map, m => m.GetOsd(new OsdId(0)) is { Up: true, In: true });
+        await quorum.WaitForMapAsync(follower, m => m.GetOsd(new OsdId(0)) is { Up: true, In: true });
     }
 
     [Fact]
@@ -117,8 +120,7 @@ public sealed class OsdServiceTests
         PgStat pg = new() { Pool = set.Pool, Objects = 5, ReportedEpoch = set.Epoch, ReportedSequence = 1 };
         await ReportAsync(quorum, new ReportStatsRequest { Osd = new OsdStat { Osd = 0, UpFrom = upFrom }, Pgs = { pg } });
 
-        using AsyncServerStreamingCall<MapUpdate> stream = quorum.GetClient("a").SubscribeMaps(new SubscribeMapsRequest());
-        await WaitForMapAsync(stream, null, m => m.FindPool("p")!.Flags.HasFlag(PoolFlags.Full));
+        await quorum.WaitForMapAsync("a", m => m.FindPool("p") is { } pool && pool.Flags.HasFlag(PoolFlags.Full));
     }
 
     [Fact]
@@ -175,19 +177,5 @@ public sealed class OsdServiceTests
                 // That monitor was killed.
             }
         }
-    }
-
-    private static async Task<OsdMap> WaitForMapAsync(AsyncServerStreamingCall<MapUpdate> stream, OsdMap? map, Func<OsdMap, bool> until)
-    {
-        using CancellationTokenSource limit = new(Hang.Limit);
-        while (map is null || !until(map))
-        {
-            Assert.True(await stream.ResponseStream.MoveNext(limit.Token));
-            MapUpdate update = stream.ResponseStream.Current;
-            map = update.Full.IsEmpty ? map : OsdMap.Decode(update.Full.Span);
-            map = update.Incrementals.Aggregate(map, (at, delta) => at!.Apply(OsdMapIncremental.Decode(delta.Span)))!;
-        }
-
-        return map;
     }
 }

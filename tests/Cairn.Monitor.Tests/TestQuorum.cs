@@ -101,7 +101,7 @@ internal sealed class TestQuorum : IDisposable
             }
 
             // The leader enables the volume catalog by itself, which would otherwise add an epoch in the middle of a test.
-            Cairn.Maps.OsdMap map = await quorum.WaitForMapAsync(quorum.Names[0]);
+            OsdMap map = await quorum.WaitForMapAsync(quorum.Names[0]);
             while (map.VolumeFences is null)
             {
                 map = await quorum.WaitForMapAsync(quorum.Names[0], atLeast: map.Epoch.Value + 1);
@@ -390,7 +390,10 @@ internal sealed class TestQuorum : IDisposable
     };
 
     /// <summary>Waits until a monitor has a map of this epoch or later, and returns its latest map.</summary>
-    public async Task<Cairn.Maps.OsdMap> WaitForMapAsync(string name, uint atLeast = 0)
+    public Task<OsdMap> WaitForMapAsync(string name, uint atLeast = 0) => WaitForMapAsync(name, map => map.Epoch.Value >= atLeast);
+
+    /// <summary>Waits until a monitor's latest map meets a condition, and returns that map.</summary>
+    public async Task<OsdMap> WaitForMapAsync(string name, Func<OsdMap, bool> condition)
     {
         await WaitUntilListeningAsync(name);
         DateTime deadline = DateTime.UtcNow + Hang.Limit;
@@ -398,7 +401,7 @@ internal sealed class TestQuorum : IDisposable
         {
             try
             {
-                return await SubscribeUntilAsync(name, atLeast, deadline);
+                return await SubscribeUntilAsync(name, condition, deadline);
             }
             catch (RpcException e) when (e.Status.Detail.Contains("out of quorum", StringComparison.Ordinal))
             {
@@ -407,16 +410,16 @@ internal sealed class TestQuorum : IDisposable
         }
     }
 
-    private async Task<Cairn.Maps.OsdMap> SubscribeUntilAsync(string name, uint atLeast, DateTime deadline)
+    private async Task<OsdMap> SubscribeUntilAsync(string name, Func<OsdMap, bool> condition, DateTime deadline)
     {
         using AsyncServerStreamingCall<MapUpdate> maps = GetClient(name).SubscribeMaps(new SubscribeMapsRequest(), deadline: deadline);
-        Cairn.Maps.OsdMap? map = null;
-        while (map is null || map.Epoch.Value < atLeast)
+        OsdMap? map = null;
+        while (map is null || !condition(map))
         {
             Assert.True(await maps.ResponseStream.MoveNext(CancellationToken.None));
             MapUpdate update = maps.ResponseStream.Current;
-            map = update.Full.IsEmpty ? map : Cairn.Maps.OsdMap.Decode(update.Full.Span);
-            map = update.Incrementals.Aggregate(map!, static (at, delta) => at.Apply(Cairn.Maps.OsdMapIncremental.Decode(delta.Span)));
+            map = update.Full.IsEmpty ? map : OsdMap.Decode(update.Full.Span);
+            map = update.Incrementals.Aggregate(map!, static (at, delta) => at.Apply(OsdMapIncremental.Decode(delta.Span)));
         }
 
         return map;
