@@ -38,6 +38,21 @@ public sealed class ErasureInterruptedWriteTests
     }
 
     [Fact]
+    public void An_object_with_a_corrupt_shard_survives_a_split_of_its_PG()
+    {
+        const uint PgNum = 16;
+        Assert.NotEqual(_cluster.Pg.Seed, _cluster.GetObjectId("a").Hash % PgNum);
+        Assert.True(_cluster.Osds[2].Store.Corrupt(_cluster.GetCopy(_cluster.Pg, 2), _cluster.GetObjectId("a")));
+        StartWrite();
+
+        _cluster.AdvanceMap(change: static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = PgNum, PgpNum = 1 }) });
+        _cluster.RunFor(30_000);
+
+        string[] allowed = [Text, $"{Text}."];
+        Assert.Contains(_cluster.Read("a"), allowed);
+    }
+
+    [Fact]
     public void The_former_primary_reports_its_commit_point_to_its_successor()
     {
         OsdOpReply acknowledged = _cluster.Write("b", Text);
