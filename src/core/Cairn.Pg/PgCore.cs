@@ -54,7 +54,8 @@ internal sealed class PgCore : PgContext, IWriteObserver
             this, Lease, WriteReplicator, MissingLocator, Recovery, RecoveryScheduler, Backfills, Scrub);
         Clients = new ClientOpDispatcher(this, ObjectLocks, Lease, WriteReplicator, RecoveryScheduler, RecoveryCoordinator);
         SnapshotTrimmer = new SnapshotTrimmer(this, ObjectLocks, WriteReplicator, RecoveryCoordinator);
-        Admin = new AdminCommandHandler(this, ObjectLocks, WriteReplicator, MissingLocator, Recovery, RecoveryCoordinator, Scrub);
+        LostObjects = new LostObjectHandler(this, ObjectLocks, WriteReplicator, MissingLocator, Recovery);
+        Admin = new AdminCommandHandler(this, LostObjects, RecoveryCoordinator, Scrub);
         Stats = new StatsReporter(this, Lease, MissingLocator, Recovery, Backfills, RecoveryCoordinator, Scrub, SnapshotTrimmer, Clients);
     }
 
@@ -94,6 +95,8 @@ internal sealed class PgCore : PgContext, IWriteObserver
 
     public SnapshotTrimmer SnapshotTrimmer { get; }
 
+    public LostObjectHandler LostObjects { get; }
+
     public AdminCommandHandler Admin { get; }
 
     public StatsReporter Stats { get; }
@@ -116,6 +119,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
         Lease.EndInterval();
         RecoveryCoordinator.EndInterval();
         Recovery.EndInterval();
+        LostObjects.EndInterval();
         PushReceiver.EndInterval();
         RemoteReservation.EndInterval();
         Scrub.EndInterval();

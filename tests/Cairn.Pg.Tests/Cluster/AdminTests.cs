@@ -49,19 +49,19 @@ public sealed class AdminTests
     {
         TestCluster cluster = MissingLocatorTests.CreateClusterWithUnfound(new PgOptions(), existed: true);
         cluster.MessageFilter = static (_, _, message) => message is not Push;
-        cluster.Up(2, 1, 2);
+        cluster.Up(2, 2, 1);
         cluster.RunFor(3000);
         Assert.Contains("recovery_unfound", cluster.Primary.LastStats!.State);
 
         cluster.Primary.Handle(cluster.Pg, new MarkUnfoundLost(Delete: false));
         cluster.RunFor(3000);
-        Assert.True(cluster.Osds[1].Store.TryStat(cluster.Pg, cluster.GetObjectId("a"), out ObjectStat kept));
-        Assert.True(cluster.Osds[2].Store.TryStat(cluster.Pg, cluster.GetObjectId("a"), out ObjectStat other));
+        Assert.True(cluster.Osds[2].Store.TryStat(cluster.Pg, cluster.GetObjectId("a"), out ObjectStat kept));
+        Assert.True(cluster.Osds[1].Store.TryStat(cluster.Pg, cluster.GetObjectId("a"), out ObjectStat other));
         Assert.NotEqual(kept.Version, other.Version);
 
         cluster.MessageFilter = static (_, _, _) => true;
         cluster.RunFor(10 * cluster.Options.ResendMs);
-        Assert.All([1, 2], osd => Assert.Equal("a=old", cluster.GetContent(osd)));
+        Assert.All([1, 2], osd => Assert.Equal("a=newer", cluster.GetContent(osd)));
     }
 
     /// <summary>If the entries that mark the objects lost are rolled back, the strays are needed again.</summary>

@@ -10,8 +10,8 @@ public enum LogEntryKind : byte
     Delete = 2,
 
     /// <summary>
-    /// An administrator marked the newest version lost. The object was reverted to the content of <see cref="LogEntry.PriorVersion"/> under
-    /// a new version.
+    /// An administrator marked <see cref="LogEntry.PriorVersion"/> lost. The object was reverted to its newest surviving content, under a
+    /// new version.
     /// </summary>
     LostRevert = 3,
 

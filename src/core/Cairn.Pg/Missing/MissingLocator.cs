@@ -18,6 +18,9 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     /// <summary>The missing objects whose newest version no known peer has.</summary>
     public IEnumerable<MissingItem> Unfound => pg.Backend.Unfound;
 
+    /// <summary>Whether a peer outside the acting set has yet to report which objects it is missing.</summary>
+    public bool IsWaitingForPeers => pg.Peers.All.Any(NeedsMissingQuery);
+
     /// <summary>Finds a peer that has or might have the object, preferring the acting set. Returns null if there is none.</summary>
     public PeerId? FindSource(ObjectId id, Eversion need) => pg.Backend.FindSource(id, need, mayGuess: true);
 
@@ -70,7 +73,7 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     /// Whether another OSD may have the object. That includes peers outside the acting set that have not been queried yet.
     /// </summary>
     public bool MightExistOnPeer(ObjectId id, Eversion version) =>
-        pg.Backend.FindSource(id, version, mayGuess: false) is not null || pg.Peers.All.Any(NeedsMissingQuery);
+        pg.Backend.FindSource(id, version, mayGuess: false) is not null || IsWaitingForPeers;
 
     /// <summary>Marks the local copy as missing, regardless of what the store contains.</summary>
     public void MarkMissing(ObjectId id, Eversion need)

@@ -39,6 +39,20 @@ internal sealed class MissingSet
 
     public bool TryGet(ObjectId id, out MissingItem item) => _items.TryGetValue(id, out item);
 
+    /// <summary>
+    /// Whether the stored copy, which has this version, is complete. If the object is missing, its copy is complete only if it has the
+    /// version in <see cref="MissingItem.Have"/>.
+    /// </summary>
+    public bool IsCopyComplete(ObjectId id, Eversion version)
+    {
+        if (!TryGet(id, out MissingItem item))
+        {
+            return true;
+        }
+
+        return item.Have != Eversion.Zero && item.Have == version;
+    }
+
     public void Set(MissingItem item)
     {
         Remove(item.Object);

@@ -18,6 +18,7 @@ internal sealed class Active(PgCore pg) : PeeringState(pg)
     public override void OnTick()
     {
         Pg.Lease.ScheduleExpiryWakeup();
+        Pg.LostObjects.OnTick();
         Pg.RecoveryCoordinator.OnTick();
     }
 

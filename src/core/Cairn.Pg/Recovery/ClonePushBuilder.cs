@@ -63,7 +63,7 @@ internal static class ClonePushBuilder
         PgContext pg, ObjectId id, Eversion since, TransferCursor from, Action<Push?, string> callback, ulong newest = ObjectId.Head)
     {
         (ObjectId Id, ObjectStat Stat)[] states = [.. ListCloneChain(pg, id.AtSnapshot(newest)).Reverse()];
-        if (states.Length == 0 || pg.Missing.Contains(id))
+        if (states.Length == 0 || !pg.Missing.IsCopyComplete(id, states[^1].Stat.Version))
         {
             callback(null, $"clone {newest:x} of {id} is not on this OSD");
             return;

@@ -14,7 +14,7 @@ internal static class PushBuilder
         PgContext pg, ObjectId id, Eversion version, Eversion since, ReadAhead? ahead, TransferCursor from,
         Action<Push?, string> callback)
     {
-        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || stat.Version != version || pg.Missing.Contains(id))
+        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || stat.Version != version || !pg.Missing.IsCopyComplete(id, version))
         {
             callback(null, $"version {version} of {id} is not on this OSD");
             return;

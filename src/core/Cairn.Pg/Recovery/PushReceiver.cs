@@ -84,7 +84,8 @@ internal sealed class PushReceiver(PgContext pg)
         {
             _partial.Remove(push.Object);
             transaction.Add(new SetVersion(push.Object, push.Version, push.ModifiedUnixMs));
-            if (pg.Missing.TryGet(push.Object, out MissingItem item) && item.Need == push.Version)
+            bool isMissing = pg.Missing.TryGet(push.Object, out MissingItem item);
+            if (isMissing && item.Need == push.Version)
             {
                 pg.Missing.Remove(push.Object);
                 PgStorage.AddMissingUpdate(transaction, pg.Missing, push.Object);
@@ -92,6 +93,11 @@ internal sealed class PushReceiver(PgContext pg)
             else if (push.Newest != Eversion.Zero)
             {
                 MarkMissing(push, push.Version, transaction); // Only a small delta remains to be recovered.
+            }
+            else if (isMissing && push.Version < item.Need)
+            {
+                // The copy is complete but old. It was pulled for a revert, or its push was delayed.
+                MarkMissing(push, push.Version, transaction);
             }
         }
 

@@ -66,6 +66,17 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         SendPull(pull);
     }
 
+    /// <summary>Reads a copy of the object completely, without storing it.</summary>
+    /// <param name="holder">This OSD or a peer.</param>
+    /// <param name="onComplete">Called in a later input, with true if the holder has that version and can read all of it.</param>
+    public void StartCheck(ObjectId id, Eversion version, PeerId holder, Action<bool> onComplete)
+    {
+        PeerId? source = holder == pg.Whoami ? null : holder;
+        var check = new RecoveryOp(id, version) { Source = source, IsCheck = true, OnComplete = onComplete };
+        _active.Add(id, check);
+        RequestChunkForCheck(check);
+    }
+
     /// <summary>Raises the priority of a running pull because a client is waiting, and notifies the source.</summary>
     public void Prioritize(ObjectId id)
     {
@@ -194,6 +205,12 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
+        if (pull.IsCheck)
+        {
+            OnChunkChecked(pull, push);
+            return;
+        }
+
         pull.IsCompleting = true;
         pg.Backend.CompletePush(push, pg.Whoami, (chunk, error) =>
         {
@@ -213,6 +230,53 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             _active.Remove(pull.Object);
             pg.ReevaluateRecovery();
         });
+    }
+
+    private void RequestChunkForCheck(RecoveryOp check)
+    {
+        if (check.Source is not null)
+        {
+            SendPull(check);
+            return;
+        }
+
+        // Each local chunk gets its own input, because an omap is read without waiting. A local read needs no timeout.
+        check.IsLocalReadDue = true;
+        check.SentAtMs = long.MaxValue;
+        pg.WakeAt(pg.NowMs);
+    }
+
+    private void ReadLocalChunk(RecoveryOp check)
+    {
+        check.IsLocalReadDue = false;
+        pg.Backend.BuildPush(check.Object, check.Version, Eversion.Zero, ahead: null, check.From, (chunk, error) =>
+        {
+            if (_active.GetValueOrDefault(check.Object) != check)
+            {
+                return;
+            }
+
+            if (chunk is null)
+            {
+                FailUnreadable(check, error);
+                return;
+            }
+
+            OnChunkChecked(check, chunk);
+        });
+    }
+
+    private void OnChunkChecked(RecoveryOp check, Push chunk)
+    {
+        if (chunk.Next is { } next)
+        {
+            StartChunk(check, next);
+            RequestChunkForCheck(check);
+            return;
+        }
+
+        _active.Remove(check.Object);
+        check.OnComplete(true);
     }
 
     private void ApplyPulledChunk(RecoveryOp pull, Push push)
@@ -286,6 +350,11 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
                 BlockWritesAndPush(recovery);
             }
 
+            if (recovery.IsLocalReadDue)
+            {
+                ReadLocalChunk(recovery);
+            }
+
             if (recovery.SentAtMs == long.MaxValue || recovery.IsCompleting || pg.NowMs - recovery.SentAtMs < 3 * pg.Options.ResendMs)
             {
                 continue;
@@ -333,11 +402,11 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         }
     }
 
-    private void FailPush(RecoveryOp push, string error)
+    private void FailUnreadable(RecoveryOp recovery, string error)
     {
-        _active.Remove(push.Object);
-        pg.LogEvent(PgEventLevel.Error, $"cannot read {push.Object} for recovery: {error}");
-        push.OnComplete(false);
+        _active.Remove(recovery.Object);
+        pg.LogEvent(PgEventLevel.Error, $"cannot read {recovery.Object} for recovery: {error}");
+        recovery.OnComplete(false);
     }
 
     private void SendPull(RecoveryOp pull)
@@ -390,7 +459,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
 
             if (chunk is null)
             {
-                FailPush(push, error);
+                FailUnreadable(push, error);
                 return;
             }
 

@@ -5,7 +5,7 @@ using Cairn.Pg.Messages;
 
 namespace Cairn.Pg.Recovery;
 
-/// <summary>The transfer of one object to the primary (a pull) or from it to replicas (a push).</summary>
+/// <summary>The transfer of one object to the primary (a pull) or from it to replicas (a push), or a check of one copy.</summary>
 internal sealed class RecoveryOp(ObjectId id, Eversion version)
 {
     public ObjectId Object { get; } = id;
@@ -27,8 +27,14 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// <summary>The data that was read before writes were blocked, with the object's version at that time.</summary>
     public ReadAhead? ReadAhead { get; set; }
 
-    /// <summary>The OSD that the object is pulled from; null for a push.</summary>
+    /// <summary>The OSD that the object is pulled from; null for a push, and for a check of the local copy.</summary>
     public PeerId? Source { get; init; }
+
+    /// <summary>Whether the chunks are discarded, because the transfer only shows that they are readable.</summary>
+    public bool IsCheck { get; init; }
+
+    /// <summary>Whether a check of the local copy reads its next chunk at the next tick.</summary>
+    public bool IsLocalReadDue { get; set; }
 
     public SortedSet<PeerId> Targets { get; init; } = [];
 

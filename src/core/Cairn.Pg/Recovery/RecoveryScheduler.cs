@@ -151,9 +151,17 @@ internal sealed class RecoveryScheduler(
         // Urgent objects are also pushed to full OSDs, because a client may need the object to be recovered in order to remove it.
         var targets = new SortedSet<PeerId>(
             pg.Replicas.Where(o => pg.Peers[o].Missing!.Contains(id) && (_urgent.Contains(id) || !writeReplicator.IsFull(o))));
-        if (targets.Count == 0 || !pg.Catalog.TryStat(pg.Id, id, out _) || !pg.Backend.IsRecoverable(id))
+        if (targets.Count == 0 || !pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || !pg.Backend.IsRecoverable(id))
         {
             return false;
+        }
+
+        // A transfer of several chunks overwrites the target's copy in place. If the only complete copy failed in the meantime, the other
+        // targets would have the only versions left to revert to. They therefore wait, and the target with the oldest version goes first.
+        bool hasOlderCopies = targets.Any(osd => GetPeerObjectVersion(osd, id) != Eversion.Zero);
+        if (hasOlderCopies && IsOnlyCopy(id, stat.Version))
+        {
+            targets = [targets.MinBy(osd => GetPeerObjectVersion(osd, id))];
         }
 
         // A delta only serves the targets that have its base version. Targets with another version are served afterwards.
@@ -171,6 +179,9 @@ internal sealed class RecoveryScheduler(
 
         return true;
     }
+
+    private bool IsOnlyCopy(ObjectId id, Eversion version) =>
+        pg.Backend.HasWholeCopies && pg.Backend.FindSource(id, version, mayGuess: false) is null;
 
     /// <summary>Returns the version that a peer has of a missing object, or zero if the entire object must be sent.</summary>
     private Eversion GetPeerObjectVersion(PeerId osd, ObjectId id)

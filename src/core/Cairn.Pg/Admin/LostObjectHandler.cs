@@ -1,0 +1,307 @@
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+using Cairn.Pg.Effects;
+using Cairn.Pg.Inputs;
+using Cairn.Pg.Locking;
+using Cairn.Pg.Log;
+using Cairn.Pg.Missing;
+using Cairn.Pg.Peering;
+using Cairn.Pg.Recovery;
+using Cairn.Pg.Storage;
+using Cairn.Pg.Writes;
+
+namespace Cairn.Pg.Admin;
+
+/// <summary>Deletes unfound objects, or reverts them to their newest surviving versions, when an administrator marks them lost.</summary>
+/// <remarks>
+/// A revert reads the newest older copy completely, and continues with the next if that fails. It pulls a readable copy to the primary, and
+/// gives it a new version. The object stays unfound until that last step, so an interrupted revert can be repeated.
+/// </remarks>
+internal sealed class LostObjectHandler(
+    PgContext pg, ObjectLockTable locks, WriteReplicator writeReplicator, MissingLocator missingLocator, RecoveryManager recoveryManager)
+{
+    /// <summary>The objects that are waiting to be reverted, each with the version that was marked lost.</summary>
+    private readonly SortedDictionary<ObjectId, Eversion> _lostVersions = [];
+
+    /// <summary>The copies that have been read, and whether that succeeded.</summary>
+    private readonly Dictionary<OlderCopy, bool> _isReadable = [];
+
+    /// <summary>The peers that have been up at some time during the revert.</summary>
+    private readonly HashSet<PeerId> _expectedPeers = [];
+
+    public void EndInterval() => CancelRevert("the PG is peering again");
+
+    public void OnTick() => ContinueRevert();
+
+    public void DeleteUnfound()
+    {
+        MissingItem[] unfound = [.. missingLocator.Unfound];
+        RecordLoss(unfound.Length, "delete");
+        ForgetRevert();
+        foreach (MissingItem item in unfound)
+        {
+            Delete(item);
+        }
+
+        pg.ReevaluateRecovery();
+    }
+
+    public void RevertUnfound()
+    {
+        if (!pg.Backend.HasWholeCopies)
+        {
+            pg.LogEvent(PgEventLevel.Warning, "cannot revert objects in an erasure-coded pool; they can only be deleted");
+            return;
+        }
+
+        MissingItem[] unfound = [.. missingLocator.Unfound];
+        RecordLoss(unfound.Length, "revert");
+        ForgetRevert();
+        foreach (MissingItem item in unfound)
+        {
+            _lostVersions.Add(item.Object, item.Need);
+        }
+
+        ContinueRevert();
+    }
+
+    /// <summary>Logs the command, and invalidates the PG's counts, because the sizes of the lost versions are unknown.</summary>
+    private void RecordLoss(int objectCount, string action)
+    {
+        if (objectCount > 0)
+        {
+            pg.History = pg.History with { LastEpochMiscounted = pg.Map.Epoch };
+            pg.ShareHistory();
+        }
+
+        pg.LogEvent(PgEventLevel.Warning, $"marked {objectCount} unfound object(s) as lost ({action})");
+    }
+
+    private void ContinueRevert()
+    {
+        if (_lostVersions.Count == 0)
+        {
+            return;
+        }
+
+        _expectedPeers.UnionWith(pg.Peers.All.Select(static peer => peer.Id));
+        if (!_expectedPeers.All(pg.Peers.Contains))
+        {
+            CancelRevert("an OSD that may have older versions went down");
+            return;
+        }
+
+        // A stray that has not answered yet may have the newest surviving version.
+        if (missingLocator.IsWaitingForPeers)
+        {
+            missingLocator.DiscoverUnfound();
+            return;
+        }
+
+        // An object that needs no read is finished at once, which makes room for the next.
+        List<MissingItem> ready = SelectReadyObjects();
+        while (ready.Count > 0)
+        {
+            foreach (MissingItem item in ready)
+            {
+                TakeNextStep(item);
+            }
+
+            ready = SelectReadyObjects();
+        }
+
+        if (_lostVersions.Count == 0)
+        {
+            ForgetRevert();
+        }
+
+        pg.ReevaluateRecovery();
+    }
+
+    /// <summary>
+    /// Selects the next unfound objects, so that no more are being read than may be recovered at once. Forgets the objects that it passes
+    /// if they no longer need their lost version.
+    /// </summary>
+    private List<MissingItem> SelectReadyObjects()
+    {
+        List<MissingItem> ready = [];
+        List<ObjectId> finished = [];
+        int busyCount = 0;
+        foreach ((ObjectId id, Eversion lostVersion) in _lostVersions)
+        {
+            if (ready.Count + busyCount >= pg.Options.RecoveryMaxActive)
+            {
+                break;
+            }
+
+            if (!pg.Missing.TryGet(id, out MissingItem item) || item.Need != lostVersion)
+            {
+                finished.Add(id);
+            }
+            else if (recoveryManager.IsActive(id))
+            {
+                busyCount++;
+            }
+            else if (missingLocator.FindSource(id, lostVersion) is null)
+            {
+                ready.Add(item);
+            }
+        }
+
+        foreach (ObjectId id in finished)
+        {
+            _lostVersions.Remove(id);
+        }
+
+        return ready;
+    }
+
+    private void CancelRevert(string reason)
+    {
+        int remaining = _lostVersions.Keys.Count(pg.Missing.Contains);
+        if (remaining > 0)
+        {
+            pg.LogEvent(PgEventLevel.Warning, $"canceled the revert of {remaining} unfound object(s), because {reason}");
+        }
+
+        ForgetRevert();
+    }
+
+    private void ForgetRevert()
+    {
+        _lostVersions.Clear();
+        _isReadable.Clear();
+        _expectedPeers.Clear();
+    }
+
+    private void TakeNextStep(MissingItem item)
+    {
+        OlderCopy[] copies = [.. ListOlderCopies(item)];
+        if (copies.Length == 0)
+        {
+            Delete(item);
+            return;
+        }
+
+        OlderCopy? best = copies.Where(MayBeReadable).MaxBy(static copy => copy.Version);
+        if (best is null)
+        {
+            LeaveUnfound(item.Object, "none of its older copies is readable");
+            return;
+        }
+
+        if (!_isReadable.ContainsKey(best))
+        {
+            recoveryManager.StartCheck(best.Object, best.Version, best.Holder, isReadable => OnCopyRead(best, isReadable));
+            return;
+        }
+
+        if (best.Holder == pg.Whoami)
+        {
+            RevertToLocalCopy(item);
+            return;
+        }
+
+        if (pg.Fullness == StoreFullness.Full)
+        {
+            LeaveUnfound(item.Object, "the primary's store is full");
+            return;
+        }
+
+        var wholeCopy = new MissingItem(best.Object, Need: best.Version, Have: Eversion.Zero);
+        recoveryManager.StartPull(wholeCopy, best.Holder, isUrgent: false, succeeded => OnPulled(best, succeeded));
+    }
+
+    private void LeaveUnfound(ObjectId id, string reason)
+    {
+        _lostVersions.Remove(id);
+        pg.LogEvent(PgEventLevel.Warning, $"cannot revert {id}: {reason}");
+    }
+
+    /// <summary>Lists the copies of an unfound object, starting with the primary's.</summary>
+    private IEnumerable<OlderCopy> ListOlderCopies(MissingItem item)
+    {
+        if (item.Have != Eversion.Zero)
+        {
+            yield return new OlderCopy(item.Object, item.Have, pg.Whoami);
+        }
+
+        foreach (Peer peer in pg.Peers.All)
+        {
+            if (peer.Missing is null || !peer.Missing.TryGet(item.Object, out MissingItem onPeer))
+            {
+                continue;
+            }
+
+            if (onPeer.Have != Eversion.Zero && onPeer.Have < item.Need)
+            {
+                yield return new OlderCopy(item.Object, onPeer.Have, peer.Id);
+            }
+        }
+    }
+
+    private bool MayBeReadable(OlderCopy copy) => _isReadable.GetValueOrDefault(copy, defaultValue: true);
+
+    private void OnPulled(OlderCopy copy, bool succeeded)
+    {
+        if (succeeded)
+        {
+            _isReadable[copy with { Holder = pg.Whoami }] = true;
+        }
+
+        OnCopyRead(copy, succeeded);
+    }
+
+    private void OnCopyRead(OlderCopy copy, bool isReadable)
+    {
+        _isReadable[copy] = isReadable;
+
+        // If the newest version has been found in the meantime, the waiting requests start its recovery.
+        locks.RetryWaiting(copy.Object);
+        ContinueRevert();
+    }
+
+    private void Delete(MissingItem item)
+    {
+        var entry = new LogEntry(LogEntryKind.LostDelete, item.Object, writeReplicator.NextVersion, item.Need, default, pg.Now.UnixMs);
+        foreach (PeerId osd in pg.Replicas)
+        {
+            pg.Peers[osd].Missing?.Remove(item.Object);
+        }
+
+        Submit(entry, new RemoveObject(item.Object), objectDelta: -1);
+    }
+
+    /// <summary>Gives the primary's copy a new version, because its old version is no longer in the log.</summary>
+    private void RevertToLocalCopy(MissingItem item)
+    {
+        var entry = new LogEntry(LogEntryKind.LostRevert, item.Object, writeReplicator.NextVersion, item.Need, default, pg.Now.UnixMs);
+        foreach (PeerId osd in pg.Replicas)
+        {
+            Peer peer = pg.Peers[osd];
+            if (peer.LastBackfillStarted.Covers(item.Object))
+            {
+                peer.Missing?.Set(new MissingItem(item.Object, entry.Version, Eversion.Zero));
+            }
+        }
+
+        Submit(entry, new SetVersion(item.Object, entry.Version, pg.Now.UnixMs), objectDelta: 0);
+    }
+
+    private void Submit(LogEntry entry, StoreOp change, long objectDelta)
+    {
+        // The missing set is stored atomically with the change. Otherwise a crash could leave the object neither present nor missing.
+        recoveryManager.CancelPull(entry.Object);
+        pg.Missing.Remove(entry.Object);
+        var missingUpdate = new StoreTransaction();
+        PgStorage.AddMissingUpdate(missingUpdate, pg.Missing, entry.Object);
+
+        writeReplicator.SubmitInternal(entry, new StoreTransaction().Add(change), objectDelta, byteDelta: 0, missingUpdate);
+        pg.Recount = null;
+        writeReplicator.DeferCleanUntilCommitted(entry.Version);
+        locks.RetryWaiting(entry.Object);
+    }
+
+    /// <summary>An OSD's copy of an unfound object, at a version before the lost one.</summary>
+    private sealed record OlderCopy(ObjectId Object, Eversion Version, PeerId Holder);
+}
