@@ -4,6 +4,7 @@ using Cairn.Nbd.Protocol;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
 
 namespace Cairn.Nbd.Tests.Devices;
 
@@ -144,6 +145,22 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         released.SetResult();
         await detached.WaitAsync(Limit);
         Assert.Equal(1, _cluster.CloseCount);
+    }
+
+    /// <summary>The clock stands still, so not even a timeout can end a wait for the cluster.</summary>
+    [Fact]
+    public async Task A_forced_detach_does_not_wait_for_the_lock_to_be_released()
+    {
+        DeviceManager devices = Start(_cluster!, new FakeTimeProvider());
+        await AttachAsync(devices);
+        TaskCompletionSource released = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        _cluster!.ReleaseGate = released.Task;
+
+        await devices.DetachAsync(Name, force: true).WaitAsync(Limit);
+
+        Assert.True(_driver.IsDisconnected);
+        Assert.Equal(0, _cluster.CloseCount);
+        released.SetResult();
     }
 
     [Fact]
@@ -324,9 +341,10 @@ public sealed class DeviceManagerTests : IAsyncLifetime
 
     /// <summary>Simulates starting a process that serves devices.</summary>
     /// <param name="cluster">The cluster, or null if it does not respond.</param>
-    private DeviceManager Start(IDeviceVolumeProvider? cluster)
+    private DeviceManager Start(IDeviceVolumeProvider? cluster, TimeProvider? time = null)
     {
-        DeviceContext host = new(_driver, new RequestBudget(1 << 20), _writers, TimeProvider.System, NullLogger.Instance, _stopping.Token);
+        time ??= TimeProvider.System;
+        DeviceContext host = new(_driver, new RequestBudget(1 << 20), _writers, time, NullLogger.Instance, _stopping.Token);
         Task<IDeviceVolumeProvider> answer = cluster is null
             ? new TaskCompletionSource<IDeviceVolumeProvider>().Task
             : Task.FromResult(cluster);
