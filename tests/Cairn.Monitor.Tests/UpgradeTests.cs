@@ -25,19 +25,22 @@ public sealed class UpgradeTests
         }
 
         HashSet<string> leaders = [];
+        uint lastEpoch = 0;
         for (int i = 0; i < 3; i++)
         {
             string leader = await quorum.WaitForLeaderAsync();
             leaders.Add(leader);
             Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Status);
             quorum.Kill(leader);
-            Assert.Equal(CommandStatus.Ok, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Status);
+            CommandResult created = await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()));
+            Assert.Equal(CommandStatus.Ok, created.Status);
+            lastEpoch = created.Epoch;
             quorum.Start(leader, null, leader == "c" ? [] : [NewReleaseOption]);
             await quorum.WaitUntilListeningAsync(leader);
         }
 
         Assert.Contains(leaders, name => name != "c");
-        Assert.Equal(6, (await quorum.WaitForMapAsync("c", atLeast: 7)).Osds.Length);
+        Assert.Equal(6, (await quorum.WaitForMapAsync("c", atLeast: lastEpoch)).Osds.Length);
         Assert.All(
             quorum.Names, name => Assert.DoesNotContain("is now active", quorum.GetProcess(name).Errors, StringComparison.Ordinal));
     }
